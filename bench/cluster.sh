@@ -141,7 +141,7 @@ start() {
   pid_of[$name]=$!
 }
 
-alive() { kill -0 "${pid_of[$1]}" 2>/dev/null || { say "$1 has ended"; exit 1; }; }
+alive() { kill -0 "${pid_of[$1]}" 2>/dev/null || { say "$1 has exited"; exit 1; }; }
 
 # ready NAME URL: waits until the URL returns 200, for at most a minute.
 ready() {

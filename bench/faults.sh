@@ -27,7 +27,7 @@ publish src/Silo
 histories=${BENCH_HISTORY:-$work}
 mkdir -p "$histories"
 
-# Without a token, a node's Redis port listens on loopback only. Valkey gets the same password.
+# Without an access token, a node's Redis port listens on loopback only. Valkey gets the same password.
 PASSWORD=$(head -c 16 /dev/urandom | basenc --base16)
 export PASSWORD
 
@@ -112,13 +112,13 @@ kill_machine() {
   for name in "${processes[@]}"; do stop "$name-$1"; done
 }
 
-# restart_ended: acts as a service manager. A node ends itself if the others have declared it dead.
-restart_ended() {
+# restart_exited: acts as a service manager. A node exits if the others have declared it dead.
+restart_exited() {
   local machine name
   for machine in 1 2 3; do
     for name in "${processes[@]}"; do
       if kill -0 "${pid_of[$name-$machine]}" 2>/dev/null; then continue; fi
-      say "$system: $name-$machine has ended, and starts again"
+      say "$system: $name-$machine has exited, and starts again"
       stop "$name-$machine"
       start_process "$name" "$machine"
     done
@@ -159,7 +159,7 @@ has_two_replicas() {
 }
 
 has_recovered() {
-  restart_ended
+  restart_exited
   agree_on_primary || return 1
   if [[ $system == diststore ]]; then has_two_masters; else has_two_replicas; fi
 }

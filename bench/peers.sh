@@ -57,7 +57,7 @@ for ((i = 0; i < keys; i += 50)); do
   curl -fsS "${etcd_puts[@]::${#etcd_puts[@]}-1}"
 done
 until_cluster 1 '"secondary":"node-'
-primary=$(node_with primary) elsewhere=$(node_with copies)
+primary=$(node_with primary) elsewhere=$(node_with cache)
 [[ -n $primary && -n $elsewhere ]] || { say "not a primary and a node without a role: $(cluster_of 1)"; exit 1; }
 
 # --- Requests. Each thread of wrk has its own Lua state; there is one thread.
@@ -160,7 +160,7 @@ title() {
     put-gateway) echo "durable PUT through the gateway" ;;
     put-dealt) echo "durable PUT, dealt out over three nodes" ;;
     etcd-put) echo "etcd, three members, PUT dealt out, JSON" ;;
-    redis-put) echo "Redis, \`appendfsync always\`, one copy, SET" ;;
+    redis-put) echo "Redis, \`appendfsync always\`, no replica, SET" ;;
   esac
 }
 echo

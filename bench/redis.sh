@@ -44,16 +44,16 @@ stop_valkeys() {
   stop valkey
   stop replica
 }
-newest=$((base + 6)) copies=$((base + 7))
+newest=$((base + 6)) cache=$((base + 7))
 declare -A address
 start_nodes() { # OPTION...
-  start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies "$@"
+  start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:LocalCachePort=$cache "$@"
   curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
   until_complete 1 3
   address=(
     [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port [all]=$(first_nodes 3 $newest)
     [primary]=$(host_with primary):$newest [secondary]=$(host_with secondary):$newest
-    [other]=$(host_with copies):$newest [copies]=$(host_with copies):$copies)
+    [other]=$(host_with cache):$newest [cache]=$(host_with cache):$cache)
 }
 replace_nodes() { # OPTION...
   for number in 1 2 3; do stop silo-$number; done
@@ -87,7 +87,7 @@ cases=(
   'the same, 50 connections|primary|0.6|get 50 1'
   'the same, pipelines of 16|primary|0.7|get 50 16'
   'newest `GET` at another node, 50 connections|other|0.3|get 50 1'
-  '`GET` from copies, 1,000 keys, 50 connections|copies||get 50 1 1000'
+  '`GET` from the local cache, 1,000 keys, 50 connections|cache||get 50 1 1000'
   '`SET`, 50 connections|primary|0.9|set 50 1'
   '`SET`, pipelines of 16|primary|0.4|set 50 16')
 

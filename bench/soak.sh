@@ -18,7 +18,7 @@ epoch() { curl -fsS -m 10 "${nodes[0]}/v1/cluster" | sed -nE 's/.*"epoch":([0-9]
 busy_and_all() { awk '/^cpu / { all = $2 + $3 + $4 + $5 + $6 + $7 + $8 + $9; print all - $5 - $6, all }' /proc/stat; }
 
 start_silos
-curl -fsS -o /dev/null -X PUT --data-binary "a value of some hundred bytes, read from a copy or from a master" "${nodes[0]}/v1/kv/hot"
+curl -fsS -o /dev/null -X PUT --data-binary "a value of some hundred bytes, read from a cache or from a master" "${nodes[0]}/v1/kv/hot"
 until_complete 1 3
 before="$(reachable) nodes, epoch $(epoch)"
 

@@ -14,12 +14,12 @@ build src/Silo
 
 # get URL PREFIX: reads all keys one by one; prints the times in µs.
 get() { curl -fsS -o /dev/null -w '%{time_total}\n' "$1/v1/kv/$2[0-$((keys - 1))]" | awk '{ print $1 * 1000000 }'; }
-answers() { curl -fsS "$1/metrics" | awk '/^diststore_questions_answers_total/ { all += $2 } END { print all + 0 }'; }
-last_copy_node() { # NODES: prints the number of the last node that is no master
+answers() { curl -fsS "$1/metrics" | awk '/^diststore_whohas_answers_total/ { all += $2 } END { print all + 0 }'; }
+last_cache_node() { # NODES: prints the number of the last node that is no master
   local state number
   state=$(cluster_of 1)
   for ((number = $1; number > 0; number--)); do
-    if [[ $state == *'"name":"node-'$number'","role":"copies"'* ]]; then echo "$number"; return; fi
+    if [[ $state == *'"name":"node-'$number'","role":"cache"'* ]]; then echo "$number"; return; fi
   done
 }
 
@@ -45,7 +45,7 @@ until_compiled() {
 # miss NODES PREFIX: prints "median-µs answers-per-miss" for keys that every other node holds.
 miss() {
   local reader number before
-  reader=$(last_copy_node "$1")
+  reader=$(last_cache_node "$1")
   head -c 100 /dev/zero | tr '\0' x >"$work/value"
   curl -fsS -o /dev/null -T "$work/value" "${nodes[0]}/v1/kv/$2[0-$((keys - 1))]"
   for ((number = 1; number <= $1; number++)); do

@@ -157,7 +157,7 @@ phase_a() {
     done
   }
   with_writers listed.posts "$window" listings
-  # The third node is no master. It lists its copies, so its number of keys does not count.
+  # The third node is no master. It lists its cached entries, so its number of keys does not count.
   row "/list of $keys keys of 1,000 bytes, by node, by ?node= and by gateway: least number of keys" "$(head -3 "$work/listed" | sort -g | head -1)" '>=' "$keys"
   row "posts that failed meanwhile" "$(failed_writes listed.posts)" '<=' 0
   row "memory beyond that of the writers alone" "$(grown alone listed.posts)" '<=' 64 MiB

@@ -1,4 +1,4 @@
-// The producers and workers of redis.sh. A server is ADDRESS:PORT. Any error ends the program.
+// The producers and workers of redis.sh. A server is ADDRESS:PORT. Any error stops the program.
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import Redis from 'ioredis';

@@ -3,7 +3,7 @@
 #
 #   /cluster-key/key        the cluster key; only the nodes mount it
 #   /secrets/gateway-key    the key of the gateway
-#   /secrets/token          a token with the role admin
+#   /secrets/token          an access token with the role admin
 #   /secrets/tokens         its hash, for Security:TokensFile
 set -euo pipefail
 umask 077
@@ -28,4 +28,4 @@ if [[ ! -e /secrets/tokens ]]; then
   store /secrets/tokens echo "admin admin ${hash%% *}"
 fi
 
-echo "This prints the token: docker compose exec -T gateway cat /secrets/token"
+echo "This prints the access token: docker compose exec -T gateway cat /secrets/token"

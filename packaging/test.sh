@@ -74,7 +74,7 @@ has "$("${as_guest[@]}" diststore get name)" world
 has "$("${beside[@]}" redis-cli EVAL "return redis.call('GET', KEYS[1]):upper()" 1 moved)" HERE
 for process in "$source" "$gateway" "$daemon"; do
   kill -TERM "$process"
-  wait "$process" || fail "a process of the archive's test ended with $?"
+  wait "$process" || fail "a process of the archive's test exited with $?"
 done
 
 step "a single machine: it serves requests after the installation"
@@ -102,7 +102,7 @@ number=0
 seen() { number=$((number + 1)); on lone diststore put "news/$number" "number $number" >/dev/null && grep -q news/ "$work/watched"; }
 until_ok 20 "diststore watch shows a change" seen
 kill -INT "$watch"
-wait "$watch" || fail "diststore watch ended with $?"
+wait "$watch" || fail "diststore watch exited with $?"
 for program in diststore diststored diststore-gateway; do has "$(on lone $program --version)" "$version"; done
 [[ $(on lone stat -c '%a %U' /var/lib/diststore /etc/diststore/secrets) == $'700 diststore\n2750 root' ]] || fail "wrong owner or mode of a folder"
 
@@ -127,7 +127,7 @@ until_ok 60 READY=1 grep -q READY=1 "$work/notified"
 until_ok 10 WATCHDOG=1 grep -q WATCHDOG=1 "$work/notified"
 if grep -q STOPPING=1 "$work/notified"; then fail "STOPPING before the stop"; fi
 kill -TERM "$daemon"
-wait "$daemon" || fail "the stopped daemon ended with $?"
+wait "$daemon" || fail "the stopped daemon exited with $?"
 grep -q STOPPING=1 "$work/notified" || fail "no STOPPING"
 kill "$listener" 2>/dev/null || true
 wait "$listener" || true

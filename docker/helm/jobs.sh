@@ -14,7 +14,7 @@ send() { printf '%s\r\n' "$*" >&3 && receive; }
 # Reads a bulk string into $line.
 receive_string() { receive && receive; }
 
-# Must run in a subshell. Bash has no timeout for connecting, so a second process ends this one after 2 s.
+# Must run in a subshell. Bash has no timeout for connecting, so a second process kills this one after 2 s.
 connect() {
   local self=$BASHPID guard status=0
   (sleep 2 && kill "$self") >/dev/null 2>&1 &

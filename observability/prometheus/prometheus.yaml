@@ -12,7 +12,7 @@ scrape_configs:
         labels:
           cluster: main
 
-    # If the cluster has tokens: one with the role read.
+    # If the cluster has access tokens: one with the role read.
     # authorization:
     #   credentials_file: /etc/prometheus/diststore-token
 

@@ -56,7 +56,6 @@ internal static class CommandLine
         return parsed.InvokeAsync(configuration, cancellationToken);
     }
 
-    /// <summary>Parses the arguments.</summary>
     public static ParseResult Parse(string[] args, Terminal terminal)
     {
         // An argument that begins with @ is a key or a value. By default System.CommandLine would read it as the name

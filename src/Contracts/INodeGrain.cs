@@ -23,7 +23,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task<ReadResult?[]> TryGetManyAsync(string[] keys);
 
     /// <summary>
-    /// Returns changed keys to a gateway that caches copies; <see langword="null"/> if the node serves no data now.
+    /// Returns changed keys to a gateway with a local cache; <see langword="null"/> if the node serves no data now.
     /// Waits a while for the first change.
     /// </summary>
     [Alias("GetGatewayInvalidations")]
@@ -95,13 +95,12 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task ReportStatsAsync(Guid gateway, ProcessStats report);
 
     /// <summary>
-    /// Starts the maintenance of a master. If the master stops within <paramref name="time"/>, it gets a restart
-    /// reservation.
+    /// Starts the maintenance of a master. If the master stops within <paramref name="time"/>, it gets a restart grace.
     /// </summary>
     [Alias("Maintain"), OperatorCall]
     Task<RoleResult> MaintainAsync(string node, TimeSpan time);
 
-    /// <summary>Makes a node the primary of a new history.</summary>
+    /// <summary>Makes a node the primary of a new timeline.</summary>
     [Alias("ForceElection"), OperatorCall]
     Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss);
 

@@ -1,7 +1,7 @@
 namespace Diststore.Contracts;
 
 /// <summary>
-/// Carries the bearer token with which an operator has called a gateway. The gateway sends the bearer token with its
+/// Carries the access token with which an operator has called a gateway. The gateway sends the access token with its
 /// calls to nodes, and the nodes check the token again.
 /// </summary>
 public static class OperatorToken

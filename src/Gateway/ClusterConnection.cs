@@ -18,7 +18,7 @@ internal sealed partial class ClusterConnection(
     GatewaySettings settings,
     ConnectionGuard guard,
     NodePool nodes,
-    GatewayCopies copies,
+    GatewayCache cache,
     InvalidationUpstream upstream,
     StatsReporter reporter,
     TimeProvider time,
@@ -63,7 +63,7 @@ internal sealed partial class ClusterConnection(
             );
             await Task.WhenAll(
                 membershipWatcher.RunAsync(grains.GetGrain<IMembersGrain>(primaryKey: 0), stoppingToken),
-                copies.FollowAsync(upstream, time, stoppingToken),
+                cache.FollowAsync(upstream, time, stoppingToken),
                 reporter.RunAsync(stoppingToken)
             );
         }
@@ -144,7 +144,6 @@ internal sealed partial class ClusterConnection(
         string message = exception.GetBaseException().Message.ReplaceLineEndings(" ").TrimEnd('.');
         string reason = $"{_endpoints.Description}: {message}";
 
-        // RetryLog decides whether this failure is logged, so that the retries do not flood the log.
         if (_retryLog.OnFailure(reason))
         {
             LogNotConnected(reason);

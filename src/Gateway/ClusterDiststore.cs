@@ -34,7 +34,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// </summary>
     internal const int MaxSingleReads = 128;
 
-    /// <summary>The limit of reads that wait for their turn. Further reads are refused.</summary>
+    /// <summary>The limit of queued reads. Further reads are refused.</summary>
     internal const int MaxWaitingReads = 4096;
 
     /// <summary>The time after which a queued read is refused.</summary>
@@ -59,25 +59,25 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     // NodePool.CallTimeout, and would then keep other reads waiting.
     private readonly ConcurrencyLimiter _localReadLimiter;
     private readonly WriteForwardingLimiter _writeLimiter;
-    private readonly LocalCache? _copies; // null if the gateway keeps no copies
+    private readonly LocalCache? _localCache; // null if the gateway has no local cache
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly GatewaySettings _settings;
 
     public ClusterDiststore(
         NodePool nodes,
-        GatewayCopies copies,
+        GatewayCache gatewayCache,
         TimeProvider time,
         ILogger<ClusterDiststore> logger,
         GatewaySettings settings
     )
     {
         _settings = settings;
-        _copies = copies.Cache;
+        _localCache = gatewayCache.Cache;
         _cachedReads = new CachedReads(
-            copies.Cache,
-            copies.Name,
-            copies.MaxStaleness,
+            gatewayCache.Cache,
+            gatewayCache.Name,
+            gatewayCache.MaxStaleness,
             time,
             ReadFromClusterAsync,
             ReadManyFromClusterAsync
@@ -128,7 +128,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         ReadResult lastResult = FailedRead(ReadOutcome.Unavailable);
         for (int attempt = 0; attempt < MaxReadAttempts; attempt++)
         {
-            if (options.AcceptsAnyCopy)
+            if (options.AcceptsAnyAge)
             {
                 try
                 {
@@ -334,7 +334,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default) =>
-        RunWithinWriteLimitAsync(request.SizeBytes, () => WriteAndKeepCopyAsync(request, cancellationToken));
+        RunWithinWriteLimitAsync(request.SizeBytes, () => WriteAndCacheAsync(request, cancellationToken));
 
     private async ValueTask<WriteResult> RunWithinWriteLimitAsync(int bytes, Func<ValueTask<WriteResult>> write)
     {
@@ -353,10 +353,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
     }
 
-    private async ValueTask<WriteResult> WriteAndKeepCopyAsync(
-        PrimaryRequest request,
-        CancellationToken cancellationToken
-    )
+    private async ValueTask<WriteResult> WriteAndCacheAsync(PrimaryRequest request, CancellationToken cancellationToken)
     {
         if (cancellationToken.IsCancellationRequested)
         {
@@ -365,7 +362,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
         long sentAt = _time.GetTimestamp();
         WriteResult result = await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, request, cancellationToken));
-        _copies?.OnWritten(request, result, _time.GetElapsedTime(sentAt));
+        _localCache?.OnWritten(request, result, _time.GetElapsedTime(sentAt));
 
         // The write may have failed because the node is cut off from the primary. MembershipWatcher polls only a few
         // nodes, and may not notice the cut. So the node is ejected until it passes a probe of MembershipWatcher. The
@@ -407,9 +404,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     )
     {
         PrefixDeleteResult result = await WriteToAnyNodeAsync(grain => grain.DeleteAsync(request), CreateFailure);
-        if (result.DeletedRange is { } deleted && _copies is not null)
+        if (result.DeletedRange is { } deleted && _localCache is not null)
         {
-            await _copies.OnDeletedAsync(deleted, result.Last);
+            await _localCache.OnDeletedAsync(deleted, result.Last);
         }
 
         return result;
@@ -752,10 +749,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
         catch (NodeNotFoundException)
         {
-            // If this incarnation of the node has ended, a new incarnation may have started. NotSent then tells the
+            // If this incarnation of the node has stopped, a new incarnation may have started. NotSent then tells the
             // client to try again.
-            bool hasEnded = node.Ended.IsCancellationRequested;
-            return new CallResult<TResult>(hasEnded ? CallOutcome.NotSent : CallOutcome.NoSuchNode);
+            bool hasStopped = node.Ended.IsCancellationRequested;
+            return new CallResult<TResult>(hasStopped ? CallOutcome.NotSent : CallOutcome.NoSuchNode);
         }
         catch (Exception exception) when (exception is not OperatorRefusedException)
         {

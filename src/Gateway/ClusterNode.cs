@@ -85,10 +85,8 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
         }
     }
 
-    /// <summary>Returns true if the node is ejected at the timestamp.</summary>
     public bool IsEjected(long timestamp) => AwaitsProbe || timestamp < EjectedUntil;
 
-    /// <summary>Returns true if the node is neither leaving nor ejected at the timestamp.</summary>
     public bool IsUsable(long timestamp) => !IsLeaving && !IsEjected(timestamp);
 
     /// <summary>
@@ -130,7 +128,7 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
         }
     }
 
-    /// <summary>Ends all calls, because this incarnation of the node has ended.</summary>
+    /// <summary>Ends all calls, because this incarnation of the node has stopped.</summary>
     public void EndAllCalls()
     {
         EndEarlierCalls();

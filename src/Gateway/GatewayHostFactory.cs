@@ -10,7 +10,6 @@ using Diststore.Server.Http;
 
 namespace Diststore.Gateway;
 
-/// <summary>Builds the host of a gateway: its HTTP API, its Redis ports and its connection to the cluster.</summary>
 internal static class GatewayHostFactory
 {
     /// <summary>
@@ -39,7 +38,7 @@ internal static class GatewayHostFactory
     {
         services.AddSingleton(settings);
         services.AddSingleton(TimeProvider.System);
-        services.AddSingleton(GatewayCopies.Of(settings, TimeProvider.System));
+        services.AddSingleton(GatewayCache.Of(settings, TimeProvider.System));
         settings.AddConnectionGuard(services);
         services.AddSingleton<NodePool>();
         services.AddSingleton<InvalidationUpstream>();
@@ -48,7 +47,10 @@ internal static class GatewayHostFactory
         services.AddSingleton<IDiststore>(GetCluster);
         services.AddSingleton<INodeAccess>(GetCluster);
         services.AddSingleton<IClusterEvents>(GetCluster);
-        services.AddSingleton<IClusterStats>(provider => new SharedStats(GetCluster(provider), TimeProvider.System));
+        services.AddSingleton<IClusterStats>(provider => new CachedClusterStats(
+            GetCluster(provider),
+            TimeProvider.System
+        ));
         services.AddHostedService<ClusterConnection>();
         services.AddHostedService<OpenGatewayCheck>();
     }
@@ -56,10 +58,10 @@ internal static class GatewayHostFactory
     private static void AddGauges(IServiceProvider services, string name)
     {
         var meters = services.GetRequiredService<IMeterFactory>();
-        services.GetRequiredService<GatewayCopies>().Observe(meters);
+        services.GetRequiredService<GatewayCache>().Observe(meters);
 
         ClusterDiststore cluster = GetCluster(services);
-        Meter meter = meters.CreateFor(name, GatewayCopies.MeterName);
+        Meter meter = meters.CreateFor(name, GatewayCache.MeterName);
         meter.ObserveAvailability(NodeMeters.TagOf(name), () => cluster.Availability);
     }
 

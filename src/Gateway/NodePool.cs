@@ -53,7 +53,6 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     /// <summary>The membership version of the last accepted member list.</summary>
     public long Version => Volatile.Read(ref _membershipVersion);
 
-    /// <summary>The time since the last update.</summary>
     public TimeSpan TimeSinceUpdate => time.GetElapsedTime(Volatile.Read(ref _updatedAt));
 
     /// <summary>The reason why the gateway cannot serve requests, or null.</summary>

@@ -30,7 +30,7 @@ internal sealed partial class OpenGatewayCheck(
             return null;
         }
 
-        return $"it requires no token, but these nodes do: {string.Join(", ", nodesWithTokens)}";
+        return $"it requires no access token, but these nodes do: {string.Join(", ", nodesWithTokens)}";
     }
 
     /// <inheritdoc/>

@@ -10,13 +10,13 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Returns whether an <c>Authorization</c> header has a bearer token that this node accepts as an administrator's.
+/// Returns whether an <c>Authorization</c> header has an access token that this node accepts as an administrator's.
 /// </summary>
 public delegate bool OperatorCheck(string? authorization);
 
 /// <summary>
 /// Decides which caller may call which grain method. A gateway may call only the interfaces for gateways, and needs an
-/// administrator's bearer token for a method with <see cref="OperatorCallAttribute"/>. A node may call every method,
+/// administrator's access token for a method with <see cref="OperatorCallAttribute"/>. A node may call every method,
 /// but only the registry may announce a view.
 /// </summary>
 /// <remarks>
@@ -50,7 +50,7 @@ internal sealed partial class CallerFilter(
     /// <summary>Passes a call on, or refuses it.</summary>
     public Task Invoke(IIncomingGrainCallContext context)
     {
-        // The bearer token travels in Orleans' request context. Take also removes the token from there. Otherwise the
+        // The access token travels in Orleans' request context. Take also removes the token from there. Otherwise the
         // called grain would pass the token on with its own calls.
         string? authorization = OperatorToken.Take();
         bool isGateway = IsGateway(context.SourceId);
@@ -120,7 +120,7 @@ internal sealed partial class CallerFilter(
 
     private static Task RefuseToken() =>
         Task.FromException(
-            new OperatorRefusedException("the nodes do not accept this token for an administrative request")
+            new OperatorRefusedException("the nodes do not accept this access token for an administrative request")
         );
 
     private bool IsAdmin(string? authorization) => operatorCheck is not null && operatorCheck(authorization);

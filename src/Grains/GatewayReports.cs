@@ -46,7 +46,6 @@ internal sealed class GatewayReports(TimeProvider time)
         }
     }
 
-    /// <summary>Returns a report without its hot keys.</summary>
     public static GatewayReport WithoutKeys(GatewayReport report) =>
         report with
         {

@@ -7,8 +7,8 @@ namespace Diststore.Grains;
 
 /// <summary>
 /// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not trust that
-/// check. For instance, a key with a NUL character could address an internal row, and a malformed transaction would
-/// crash the primary.
+/// check. For instance, a key with a NUL character could address a system key, and a malformed transaction would crash
+/// the primary.
 /// </summary>
 /// <param name="maxValueBytes">The largest value that clients may write.</param>
 /// <param name="engine">Checks commands. Without it, all commands are invalid.</param>
@@ -227,9 +227,9 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             && request.ExpectedCost >= TimeSpan.Zero
             && request.ExpectedCost <= MaxExpectedCost
             && confirmed.Length <= Command.MaxKeys
-            && confirmed.All(InternalKeys.IsWellFormedIdempotencyRecord);
+            && confirmed.All(SystemKeys.IsWellFormedIdempotencyRecord);
     }
 
     private static bool IsValidIdempotencyToken(IdempotencyToken token) =>
-        InternalKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is { Length: FingerprintBytes };
+        SystemKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is { Length: FingerprintBytes };
 }

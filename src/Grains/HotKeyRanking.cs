@@ -2,7 +2,6 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Grains;
 
-/// <summary>Ranks keys by their reads.</summary>
 internal static class HotKeyRanking
 {
     /// <summary>

@@ -32,7 +32,6 @@ internal sealed partial class MasterRegistryGrain(
 
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
 
-    // Decides which failed ticks are logged, so that a lasting failure does not flood the log.
     private readonly RetryLog _tickLogFilter = new();
 
     /// <summary>The id of the only registry grain.</summary>

@@ -21,7 +21,7 @@ public static class OrleansInternals
     public const string TestInterface = "Orleans.Runtime.TestHooks.ITestHooks";
 
     /// <summary>
-    /// The first words of the fatal error with which a silo ends after the cluster has declared it dead.
+    /// The first words of the fatal error with which a silo stops after the cluster has declared it dead.
     /// </summary>
     public const string DeclaredDead = "I have been told I am dead";
 }

@@ -5,11 +5,10 @@ using Orleans.Runtime.Placement;
 
 namespace Diststore.Grains;
 
-/// <summary>Places the registry away from the primary if possible, so that one failure does not end both.</summary>
+/// <summary>Places the registry away from the primary if possible, so that one failure does not stop both.</summary>
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class RegistryPlacementAttribute() : PlacementAttribute(new RegistryPlacement());
 
-/// <summary>Placement by <see cref="RegistryPlacementDirector"/>.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.registryplacement")]
 internal sealed class RegistryPlacement : PlacementStrategy;
 

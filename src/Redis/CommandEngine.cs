@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Redis;
 
 /// <summary>
-/// Evaluates Redis commands: entries in, entries and a reply out. Thread-safe, but only one thread at a time may
-/// evaluate scripts.
+/// Evaluates Redis commands: each reads entries, writes entries and produces a reply. Thread-safe, but only one thread
+/// at a time may evaluate scripts.
 /// </summary>
 /// <param name="pageBytes">The size at which a page of a collection is split.</param>
 public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
@@ -60,7 +60,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         }
         catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
         {
-            // Otherwise one command could stop the primary, and then the next one, to which it is repeated.
+            // Otherwise one command could stop the primary, and then the next primary, at which it is retried.
             return ErrorOf(Errors.Internal(exception));
         }
         finally
@@ -80,8 +80,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         };
 
     /// <summary>
-    /// Evaluates a command, a part of a transaction or a call of a script, and appends its reply. If it fails, it is
-    /// undone alone, and its reply is the error. Limits and failures of the store pass through as exceptions.
+    /// Evaluates a command, a queued command of a transaction or a <c>redis.call</c>, and appends its reply. If it
+    /// fails, only this command is rolled back, and its reply is the error. Limits and failures of the store pass
+    /// through as exceptions.
     /// </summary>
     /// <param name="command">The command.</param>
     /// <param name="keys">The entries.</param>
@@ -123,7 +124,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
     private static bool Grows(Command command) =>
         command is ClientCommand client && client.Flags.HasFlag(CommandFlags.Grows);
 
-    // The primary chooses a command's thread by its flags, so these must be those of its row.
+    // The primary chooses a command's thread by its flags, so these must be those of its spec.
     private bool IsValid(ClientCommand command)
     {
         if (command is not { Arguments.Length: > 0, Keys: not null } || command.Arguments.Contains(null))
@@ -143,10 +144,10 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 && parts.All(IsValidPart);
         }
 
-        return DataCommands.Table.Find(command.Arguments) is CommandInfo row
-            && command.Flags.HasFlag(row.Flags)
-            && row.Takes(command.Arguments.Length)
-            && row.Keys.CountIn(command.Arguments) == command.Keys.Length;
+        return DataCommands.Table.Find(command.Arguments) is DataCommandSpec spec
+            && command.Flags.HasFlag(spec.Flags)
+            && spec.MatchesArity(command.Arguments.Length)
+            && spec.Keys.CountIn(command.Arguments) == command.Keys.Length;
 
         bool IsValidPart(Command part) =>
             part is ImmediateReply or ClientCommand { Parts: null }
@@ -164,8 +165,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 break;
             case ClientCommand client:
                 bool isOverQuota = isQuotaEnforced && keys.IsQuotaReached && Grows(client);
-                Call.Require(!isOverQuota, Errors.DataLimitReached);
-                ExecuteRow(client, keys, reply);
+                CommandContext.Require(!isOverQuota, Errors.DataLimitReached);
+                ExecuteSpec(client, keys, reply);
                 break;
             case ImmediateReply immediate:
                 reply.Raw(immediate.Reply);
@@ -185,13 +186,13 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         }
     }
 
-    private void ExecuteRow(ClientCommand command, KeySpace keys, RespWriter reply)
+    private void ExecuteSpec(ClientCommand command, KeySpace keys, RespWriter reply)
     {
-        var row = (CommandInfo)DataCommands.Table.Find(command.Arguments)!;
-        Action<Call> evaluate = row.Evaluate ?? Scripts.Execute;
+        var spec = (DataCommandSpec)DataCommands.Table.Find(command.Arguments)!;
+        Action<CommandContext> evaluate = spec.Evaluate ?? Scripts.Execute;
         int writesBefore = keys.WriteCount;
-        evaluate(new Call(row, command, keys, reply, pageBytes, _cursors));
-        if (row.Has(CommandFlags.Removes) && keys.WriteCount > writesBefore)
+        evaluate(new CommandContext(spec, command, keys, reply, pageBytes, _cursors));
+        if (spec.Has(CommandFlags.Removes) && keys.WriteCount > writesBefore)
         {
             keys.HasRemovedElements = true;
         }
@@ -229,6 +230,6 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         return null;
     }
 
-    [LoggerMessage(69, LogLevel.Warning, "Dropped an element whose blocking pop was not confirmed: {Reason}")]
+    [LoggerMessage(69, LogLevel.Warning, "Dropped an element whose blocking pop was not acknowledged: {Reason}")]
     private static partial void LogDropped(ILogger logger, string reason);
 }

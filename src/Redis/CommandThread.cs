@@ -3,15 +3,17 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Redis;
 
-/// <summary>A thread that evaluates batches or queries. It exists only while it is used. Thread-safe.</summary>
+/// <summary>
+/// A thread that evaluates write batches or queries (read-only commands). It exists only while it is used. Thread-safe.
+/// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="onStuck">
-/// Ends the process, with this reason. Nothing else can end a thread that is stuck. Null for queries, which hold up no
-/// write.
+/// Exits the process, with this reason. Nothing else can stop a thread that is stuck. Null for queries, which hold up
+/// no write.
 /// </param>
 public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = null) : ICommandThread
 {
-    // A thread that uses no processor time may only wait for its turn on a busy machine. It counts as stuck after this
+    // A thread that uses no processor time may only wait for a core on a busy machine. It counts as stuck after this
     // many checks without progress, which is 10 s. A pause of the whole process counts as one check.
     private const int MaxChecksWithoutProgress = 100;
 
@@ -77,7 +79,7 @@ public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = n
             bool isSpinning = processorTime - processorTimeAtProgress >= MaxProcessorTimeWithoutProgress;
             if (isSpinning || checksWithoutProgress >= MaxChecksWithoutProgress)
             {
-                onStuck!("A Redis command or script is stuck. This node ends, so that the other master takes over.");
+                onStuck!("A Redis command or script is stuck. This node exits, so that the other master takes over.");
             }
         }
     }
@@ -104,7 +106,7 @@ public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = n
         }
     }
 
-    // Returns null if the thread was idle for too long, and must end.
+    // Returns null if the thread was idle for too long, and must exit.
     private Task? Dequeue()
     {
         lock (_queue)

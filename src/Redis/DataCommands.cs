@@ -9,26 +9,26 @@ internal static class DataCommands
 {
     public static CommandTable Table { get; } =
         new([
-            .. StringCommands.Rows,
-            .. BitCommands.Rows,
-            .. HyperLogLogCommands.Rows,
-            .. ForCollections(ValueKind.Hash, HashCommands.Rows),
-            .. ForCollections(ValueKind.List, ListCommands.Rows),
-            .. ForCollections(ValueKind.Set, SetCommands.Rows),
-            .. ForCollections(ValueKind.SortedSet, SortedSetCommands.Rows),
-            .. ForCollections(ValueKind.Stream, StreamCommands.Rows),
-            .. KeyCommands.Rows,
-            .. ScriptCommands.Rows,
-            .. ScanCommands.Rows,
-            .. Channels.Rows,
+            .. StringCommands.Specs,
+            .. BitCommands.Specs,
+            .. HyperLogLogCommands.Specs,
+            .. ForCollections(ValueKind.Hash, HashCommands.Specs),
+            .. ForCollections(ValueKind.List, ListCommands.Specs),
+            .. ForCollections(ValueKind.Set, SetCommands.Specs),
+            .. ForCollections(ValueKind.SortedSet, SortedSetCommands.Specs),
+            .. ForCollections(ValueKind.Stream, StreamCommands.Specs),
+            .. KeyCommands.Specs,
+            .. ScriptCommands.Specs,
+            .. ScanCommands.Specs,
+            .. Channels.Specs,
         ]);
 
-    private static IEnumerable<CommandInfo> ForCollections(ValueKind kind, CommandInfo[] rows) =>
-        rows.Select(row =>
-            row with
+    private static IEnumerable<DataCommandSpec> ForCollections(ValueKind kind, DataCommandSpec[] specs) =>
+        specs.Select(spec =>
+            spec with
             {
                 ValueKind = kind,
-                Flags = row.Has(CommandFlags.HeaderOnly) ? row.Flags : row.Flags | CommandFlags.Pages,
+                Flags = spec.Has(CommandFlags.HeaderOnly) ? spec.Flags : spec.Flags | CommandFlags.Pages,
             }
         );
 }

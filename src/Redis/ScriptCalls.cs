@@ -5,19 +5,20 @@ using Diststore.Redis.Scripts;
 
 namespace Diststore.Redis;
 
-/// <summary>Evaluates the calls of one running script.</summary>
+/// <summary>Evaluates each <c>redis.call</c> of one running script.</summary>
 /// <param name="engine">Evaluates the data commands.</param>
 /// <param name="script">The command that runs the script.</param>
 /// <param name="flags">The script's flags.</param>
-internal sealed class ScriptCalls(CommandEngine engine, Call script, ScriptFlags flags)
+internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, ScriptFlags flags)
 {
     // The commands that a session evaluates for a client.
     private static readonly CommandTable OwnCommands = new([
-        new CommandInfo("time", 1, CommandFlags.Read, static call => call.Reply.Time(call.Keys.Now)),
-        new CommandInfo("ping", -1, CommandFlags.Read, Ping),
-        new CommandInfo("echo", 2, CommandFlags.Read, Ping),
-        new CommandInfo("wait", 3, CommandFlags.Read, static call => call.Reply.Integer(0)), // no disk has the writes yet
-        new CommandInfo("select", 2, CommandFlags.Read),
+        new DataCommandSpec("time", 1, CommandFlags.Read, static context => context.Reply.Time(context.Keys.Now)),
+        new DataCommandSpec("ping", -1, CommandFlags.Read, Ping),
+        new DataCommandSpec("echo", 2, CommandFlags.Read, Ping),
+        // No disk has the writes yet.
+        new DataCommandSpec("wait", 3, CommandFlags.Read, static context => context.Reply.Integer(0)),
+        new DataCommandSpec("select", 2, CommandFlags.Read),
     ]);
 
     // The other commands of sessions. Redis has another error for them than for an unknown name.
@@ -34,47 +35,55 @@ internal sealed class ScriptCalls(CommandEngine engine, Call script, ScriptFlags
     public void Execute(byte[][] arguments, RespWriter reply)
     {
         const string NotAllowed = "ERR This Redis command is not allowed from script";
-        CommandRow? data = DataCommands.Table.Find(arguments);
-        if ((data ?? OwnCommands.Find(arguments)) is not CommandInfo info)
+        CommandSpec? data = DataCommands.Table.Find(arguments);
+        if ((data ?? OwnCommands.Find(arguments)) is not DataCommandSpec spec)
         {
-            bool isKnown = RefusedCommands.Contains(Call.Option(arguments[0]));
+            bool isKnown = RefusedCommands.Contains(CommandContext.Option(arguments[0]));
             throw new CommandException(isKnown ? NotAllowed : "ERR Unknown Redis command called from script");
         }
 
-        Call.Require(info.Takes(arguments.Length), "ERR Wrong number of args calling Redis command from script");
+        CommandContext.Require(
+            spec.MatchesArity(arguments.Length),
+            "ERR Wrong number of args calling Redis command from script"
+        );
         if (data is null)
         {
-            Action<Call> evaluate = info.Evaluate ?? Select;
-            evaluate(script with { Info = info, Command = new ClientCommand(arguments, Keys: []), Reply = reply });
+            Action<CommandContext> evaluate = spec.Evaluate ?? Select;
+            evaluate(script with { Spec = spec, Command = new ClientCommand(arguments, Keys: []), Reply = reply });
             return;
         }
 
-        Call.Require(!info.Has(CommandFlags.Script) && info.Name != "watch", NotAllowed);
-        Call.Require(!info.MayWrite || !flags.IsReadOnly, "ERR Write commands are not allowed from read-only scripts.");
-        Call.RequireNoError(info.FindKeys(arguments, _scope.Database, _scope.AllowedPrefix, out string[] keys));
+        CommandContext.Require(!spec.Has(CommandFlags.Script) && spec.Name != "watch", NotAllowed);
+        CommandContext.Require(
+            !spec.MayWrite || !flags.IsReadOnly,
+            "ERR Write commands are not allowed from read-only scripts."
+        );
+        CommandContext.RequireNoError(
+            spec.FindKeys(arguments, _scope.Database, _scope.AllowedPrefix, out string[] keys)
+        );
 
         // After its first write, a script must be able to complete.
         bool isQuotaEnforced = !flags.IgnoresQuota && script.Keys.WriteCount == _writesBefore;
-        Command command = info.ToCommand(arguments, keys, reply.Protocol, _scope);
+        Command command = spec.ToCommand(arguments, keys, reply.Protocol, _scope);
         engine.ExecuteOrRollBack(command, script.Keys, reply, isQuotaEnforced);
     }
 
-    private static void Ping(Call call)
+    private static void Ping(CommandContext context)
     {
-        if (call.Count > 1)
+        if (context.Count > 1)
         {
-            call.Reply.Bulk(call[1]);
+            context.Reply.Bulk(context[1]);
         }
         else
         {
-            call.Reply.Status("PONG");
+            context.Reply.Status("PONG");
         }
     }
 
-    private void Select(Call call)
+    private void Select(CommandContext context)
     {
-        Call.RequireNoError(Databases.Parse(call[1], out int database));
+        CommandContext.RequireNoError(Databases.Parse(context[1], out int database));
         _scope = _scope with { Database = database };
-        call.Reply.Ok();
+        context.Reply.Ok();
     }
 }

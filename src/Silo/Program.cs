@@ -17,7 +17,7 @@ if (arguments.Action is not (null or ParseErrorAction))
     return arguments.Invoke(); // --help or --version
 }
 
-FileRights.RestrictNewFilesToOwner();
+FilePermissions.RestrictNewFilesToOwner();
 SocketCompletions.RunInline();
 using var signals = new StopSignals();
 using Meter versionMeter = ProductVersion.CreateMeter();
@@ -52,8 +52,8 @@ catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
 
 static async Task RunOfflineAsync(OfflineRequest request, SiloSettings settings, StopSignals signals)
 {
-    // Remove the signal handlers, so that a signal ends the process at once. That is safe, because a partly restored
-    // directory is not a valid store.
+    // Remove the signal handlers, so that a signal terminates the process at once. That is safe, because a partly
+    // restored directory is not a valid store.
     signals.Dispose();
     Console.WriteLine(await OfflineOperations.RunAsync(request, settings));
 }

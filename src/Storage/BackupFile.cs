@@ -13,8 +13,8 @@ namespace Diststore.Storage;
 /// <param name="Bytes">Length of the file.</param>
 public sealed record BackupInfo(string ClusterId, LogPosition Applied, long Entries, long Bytes);
 
-/// <summary>The head of a backup: the cluster's name, and the state of the store that was backed up.</summary>
-internal readonly record struct BackupHead(string ClusterId, StoreState State);
+/// <summary>The header of a backup: the cluster's name, and the state of the store that was backed up.</summary>
+internal readonly record struct BackupHeader(string ClusterId, StoreState State);
 
 /// <summary>An entry that was read from a backup or from a damaged store.</summary>
 /// <param name="Entry">The entry.</param>
@@ -22,10 +22,10 @@ internal readonly record struct BackupHead(string ClusterId, StoreState State);
 internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt);
 
 /// <summary>
-/// The backup format. All numbers are big-endian and have 4 bytes. The head is <c>DSBACKUP</c>, the format number, and
-/// three fields, each preceded by its length: the cluster's name, the store's summary row and the store's epoch history
-/// (see <see cref="MetaRows"/>). The entries follow in key order: length of key, length of row, key, row. A key length
-/// of zero marks the end of the entries. The file ends with the SHA-256 of everything before.
+/// The backup format. All numbers are big-endian and have 4 bytes. The header is <c>DSBACKUP</c>, the format number,
+/// and three fields, each preceded by its length: the cluster's name, the store's summary row and the store's epoch
+/// history (see <see cref="MetaRows"/>). The entries follow in key order: length of key, length of row, key, row. A key
+/// length of zero marks the end of the entries. The file ends with the SHA-256 of everything before.
 /// </summary>
 internal static class BackupFile
 {
@@ -41,7 +41,7 @@ internal static class BackupFile
 
     private static ReadOnlySpan<byte> Magic => "DSBACKUP"u8;
 
-    public static void WriteHead(
+    public static void WriteHeader(
         RowWriter to,
         string clusterId,
         ReadOnlySpan<byte> summaryRow,
@@ -63,7 +63,7 @@ internal static class BackupFile
     public static BackupInfo Check(Stream file)
     {
         using var reader = new Reader(file);
-        (string clusterId, StoreState state) = reader.ReadHead();
+        (string clusterId, StoreState state) = reader.ReadHeader();
         while (reader.ReadEntry() is not null)
         {
             // Reading checks each entry, and finally the checksum.
@@ -81,10 +81,9 @@ internal static class BackupFile
         private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         private byte[] _lastKey = [];
 
-        /// <summary>Bytes read so far.</summary>
         public long Bytes { get; private set; }
 
-        public BackupHead ReadHead()
+        public BackupHeader ReadHeader()
         {
             if (!ReadBytes(Magic.Length).AsSpan().SequenceEqual(Magic))
             {
@@ -108,7 +107,7 @@ internal static class BackupFile
                     throw Damaged();
                 }
 
-                return new BackupHead(clusterId, state);
+                return new BackupHeader(clusterId, state);
             }
             catch (ArgumentException e)
             {
@@ -144,7 +143,7 @@ internal static class BackupFile
             _lastKey = key;
             try
             {
-                long tombstoneTicks = RowFormat.ReadRowHeader(keyLength, row).TombstoneTicks ?? 0;
+                long tombstoneTicks = RowFormat.ReadRowMetadata(keyLength, row).TombstoneTicks ?? 0;
                 Entry entry = RowFormat.ReadEntry(RowFormat.DecodeText(key), row);
                 return new DatedEntry(entry, new DateTimeOffset(tombstoneTicks, TimeSpan.Zero));
             }

@@ -9,18 +9,18 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Reads as much as possible from a store whose files are damaged. <see cref="Open"/> changes the files in only two
-/// cases: RocksDB (the engine) cannot open the store, or <see cref="EngineRepair"/> may recover missing writes. Reads
-/// are thread-safe.
+/// cases: RocksDB cannot open the store, or <see cref="RocksDbRepair"/> may recover missing writes. Reads are
+/// thread-safe.
 /// </summary>
 internal sealed class DamagedStore : IDisposable
 {
     private readonly RocksDb _db;
     private readonly Lazy<ILookup<string, Entry>> _pendingEntriesByKey;
 
-    private DamagedStore(RocksDb db, long requiredEngineSequence)
+    private DamagedStore(RocksDb db, long requiredRocksDbSequence)
     {
         _db = db;
-        State = ReadState(isWalCut: db.Sequence < requiredEngineSequence);
+        State = ReadState(isWalCut: db.Sequence < requiredRocksDbSequence);
         _pendingEntriesByKey = new Lazy<ILookup<string, Entry>>(IndexPendingEntries);
     }
 
@@ -32,13 +32,13 @@ internal sealed class DamagedStore : IDisposable
 
     /// <summary>
     /// Batches that the store has applied, but whose rows are still in the column family of pending batches. This
-    /// happens if a part of the engine's write-ahead log is lost. These rows may then be the only place that has the
+    /// happens if a part of RocksDB's write-ahead log is lost. These rows may then be the only place that has the
     /// batches' entries.
     /// </summary>
     public IReadOnlyList<Batch> AppliedBatches { get; private set; } = [];
 
     /// <summary>
-    /// True if the state could be read, the engine's write-ahead log is complete, and the pending batches reach the
+    /// True if the state could be read, RocksDB's write-ahead log is complete, and the pending batches reach the
     /// recorded end of the replicated log.
     /// </summary>
     public bool IsLogIntact { get; private set; }
@@ -50,26 +50,25 @@ internal sealed class DamagedStore : IDisposable
     public static DamagedStore Open(string path, long blockCacheBytes)
     {
         using DataDirectory directory = DataDirectory.Acquire(path);
-        (long requiredEngineSequence, bool isManifestCut) = directory.ReadWatermark();
+        (long requiredRocksDbSequence, bool isManifestCut) = directory.ReadWatermark();
         RocksDb? db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
-        if (db is null && EngineRepair.PointToManifest(path))
+        if (db is null && RocksDbRepair.PointToManifest(path))
         {
             db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
         }
 
-        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < requiredEngineSequence);
-        bool mayRecoverWrites = lacksWrites && !EngineRepair.HasRun(path);
+        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < requiredRocksDbSequence);
+        bool mayRecoverWrites = lacksWrites && !RocksDbRepair.HasRun(path);
         if (db is null || mayRecoverWrites)
         {
             db?.Dispose();
-            EngineRepair.Run(path);
+            RocksDbRepair.Run(path);
             db = RocksDb.Open(path, blockCacheBytes, isReadOnly: true);
         }
 
-        return new DamagedStore(db, requiredEngineSequence);
+        return new DamagedStore(db, requiredRocksDbSequence);
     }
 
-    /// <summary>Iterates over the readable rows of a family.</summary>
     public ReadableRows Rows(ColumnFamily family) => new(_db, family);
 
     /// <summary>Returns the readable rows of the change index after a sequence.</summary>
@@ -127,10 +126,10 @@ internal sealed class DamagedStore : IDisposable
     {
         try
         {
-            EntryOrHead stored = RowFormat.Read(RowFormat.DecodeText(key), row);
-            Entry? entry = stored.Head is { } head ? ReadWithValue(key, head) : stored.Entry;
+            EntryOrHeader stored = RowFormat.Read(RowFormat.DecodeText(key), row);
+            Entry? entry = stored.Header is { } header ? ReadWithValue(key, header) : stored.Entry;
 
-            long ticks = RowFormat.ReadRowHeader(key.Length, row).TombstoneTicks ?? 0;
+            long ticks = RowFormat.ReadRowMetadata(key.Length, row).TombstoneTicks ?? 0;
             return entry is null ? null : new DatedEntry(entry, new DateTimeOffset(ticks, TimeSpan.Zero));
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
@@ -148,7 +147,7 @@ internal sealed class DamagedStore : IDisposable
     }
 
     // Returns null if the row of the value is missing, or belongs to another version.
-    private Entry? ReadWithValue(ReadOnlySpan<byte> key, EntryHead head)
+    private Entry? ReadWithValue(ReadOnlySpan<byte> key, EntryHeader header)
     {
         byte[]? valueRow = _db.Get(ColumnFamily.Values, key);
         if (valueRow is null)
@@ -156,8 +155,8 @@ internal sealed class DamagedStore : IDisposable
             return null;
         }
 
-        byte[]? value = RowFormat.ReadValue(head.Version, valueRow);
-        return value is null ? null : EntryRows.ToEntry(head, value);
+        byte[]? value = RowFormat.ReadValue(header.Version, valueRow);
+        return value is null ? null : EntryRows.ToEntry(header, value);
     }
 
     private StoreState ReadState(bool isWalCut)
@@ -165,7 +164,7 @@ internal sealed class DamagedStore : IDisposable
         try
         {
             // Reads each meta row by its key. A scan would fail at a damaged table file, even if the write-ahead log
-            // has newer copies of all rows in that file.
+            // has newer versions of all rows in that file.
             StoreState state = MetaRows.Read(_db);
             byte[]? identity = _db.Get(ColumnFamily.Meta, MetaRows.Identity);
             Id = identity is null ? Guid.Empty : MetaRows.ReadIdentity(identity).StoreId;

@@ -5,16 +5,16 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Recently read entries with long values, bounded in bytes. A hit does not call RocksDB (the engine), and copies
-/// nothing. <see cref="RowCache"/> has the short ones. Thread-safe.
+/// Recently read entries with long values, bounded in bytes. A hit does not call RocksDB, and copies nothing.
+/// <see cref="RowCache"/> has the short ones. Thread-safe.
 /// <para>
 /// A reader must not add an entry that a writer has just replaced. So each key has a <em>generation</em>, a counter
-/// that the writer raises after a change of the key has become visible in the engine. The reader notes the generation
-/// before it reads the engine, and the cache accepts the entry only if the generation is still the same.
+/// that the writer raises after a change of the key has become visible in RocksDB. The reader notes the generation
+/// before it reads RocksDB, and the cache accepts the entry only if the generation is still the same.
 /// </para>
 /// <para>
 /// The writer removes a key from the cache before the change of that key becomes visible. Otherwise a reader could see
-/// the new entry in the engine, and afterwards the old entry in this cache.
+/// the new entry in RocksDB, and afterwards the old entry in this cache.
 /// </para>
 /// </summary>
 /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
@@ -48,10 +48,10 @@ internal sealed class EntryCache(long maxBytes)
         return false;
     }
 
-    /// <summary>Returns the generation of a key. Readers call this before they read the engine.</summary>
+    /// <summary>Returns the generation of a key. Readers call this before they read RocksDB.</summary>
     public int GenerationOf(string key) => Volatile.Read(ref _generations[StripeOf(key)]);
 
-    /// <summary>Adds an entry that was read from the engine, unless its key may have changed meanwhile.</summary>
+    /// <summary>Adds an entry that was read from RocksDB, unless its key may have changed meanwhile.</summary>
     public void Offer(Entry entry, int generation)
     {
         if (entry.SizeBytes > maxBytes / 4)

@@ -7,16 +7,16 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads the entries of given keys. A read tries the store's <see cref="EntryCache"/>, then the memory of RocksDB (the
-/// engine), and then the disk. A <em>head</em> is an entry without its value. Thread-safe.
+/// Reads the entries of given keys. A read tries the store's <see cref="EntryCache"/>, then the memory of RocksDB, and
+/// then the disk. Thread-safe.
 /// </summary>
 internal sealed class EntryReader : IDisposable
 {
-    // The numbers of threads that read whole entries and heads from disk. A read of many keys is split among all entry
-    // threads or all head threads, because disks serve several requests at a time.
+    // The numbers of threads that read whole entries and headers from disk. A read of many keys is split among all
+    // entry threads or all header threads, because disks serve several requests at a time.
     private const int EntryReadThreads = 4;
 
-    private const int HeadReadThreads = 2;
+    private const int HeaderReadThreads = 2;
 
     // The most bytes of values that one call copies on the caller's thread. Further values are left to the read threads
     // even if these values are in memory, so that copying does not block the caller's scheduler.
@@ -25,32 +25,32 @@ internal sealed class EntryReader : IDisposable
     private readonly ReadThreads _entryReads;
     private readonly SingleFlightReads _singleFlight;
 
-    // Heads have their own threads, because the primary reads heads to evaluate writes. Writes must not wait behind
+    // Headers have their own threads, because the primary reads headers to evaluate writes. Writes must not wait behind
     // reads of large values.
-    private readonly ReadThreads _headReads;
-    private readonly Engine _engine;
+    private readonly ReadThreads _headerReads;
+    private readonly RocksDatabase _rocksDb;
     private readonly EntryRows _entryRows;
     private readonly EntryCache _cache;
 
-    public EntryReader(Engine engine, EntryRows entries, EntryCache cache, string nodeName)
+    public EntryReader(RocksDatabase rocksDb, EntryRows entries, EntryCache cache, string nodeName)
     {
-        _engine = engine;
+        _rocksDb = rocksDb;
         _entryRows = entries;
         _cache = cache;
         _entryReads = new ReadThreads($"store-read {nodeName}", EntryReadThreads);
         _singleFlight = new SingleFlightReads(_entryReads, (family, key) =>
-            _engine.Use(() => ReadFromDisk(family, key))
+            _rocksDb.Use(() => ReadFromDisk(family, key))
         );
-        _headReads = new ReadThreads($"store-head {nodeName}", HeadReadThreads);
+        _headerReads = new ReadThreads($"store-header {nodeName}", HeaderReadThreads);
     }
 
     public ValueTask<Entry?> ReadAsync(string key) =>
         _cache.TryGet(key, out Entry? entry)
             ? new ValueTask<Entry?>(entry)
-            : ReadFromEngineAsync(ColumnFamily.Entries, key);
+            : ReadFromRocksDbAsync(ColumnFamily.Entries, key);
 
     /// <summary>
-    /// Reads the present state of a key, as <see cref="IKeyReader.Read"/> does. The engine must be kept open.
+    /// Reads the present state of a key, as <see cref="IKeyReader.Read"/> does. The database must be kept open.
     /// </summary>
     public KeyState Read(string key, bool needsValue)
     {
@@ -67,21 +67,21 @@ internal sealed class EntryReader : IDisposable
     /// </summary>
     public KeyState Read(string key, bool needsValue, Snapshot snapshot)
     {
-        var options = new EngineReadOptions(snapshot);
+        var options = new RocksDbReadOptions(snapshot);
         return needsValue
             ? KeyState.Of(_entryRows.Read(key, RowFormat.EncodeKey(key), options))
             : ReadRow(key, options);
     }
 
-    private KeyState ReadRow(string key, EngineReadOptions? options)
+    private KeyState ReadRow(string key, RocksDbReadOptions? options)
     {
-        EntryOrHead stored = _engine.Get(
+        EntryOrHeader stored = _rocksDb.Get(
             ColumnFamily.Entries,
             RowFormat.EncodeKey(key),
             row => RowFormat.Read(key, row),
             options
         );
-        return stored.Head is null ? KeyState.Of(stored.Entry) : new KeyState(stored.Head, Value: null);
+        return stored.Header is null ? KeyState.Of(stored.Entry) : new KeyState(stored.Header, Value: null);
     }
 
     /// <summary>
@@ -97,7 +97,7 @@ internal sealed class EntryReader : IDisposable
 
         try
         {
-            _engine.Enter();
+            _rocksDb.Enter();
         }
         catch (ObjectDisposedException)
         {
@@ -110,7 +110,7 @@ internal sealed class EntryReader : IDisposable
         }
         finally
         {
-            _engine.Exit();
+            _rocksDb.Exit();
         }
     }
 
@@ -126,7 +126,7 @@ internal sealed class EntryReader : IDisposable
         {
             if (!_cache.TryGet(keys[i], out entries[i]))
             {
-                return ReadManyFromEngineAsync(keys, maxBytes);
+                return ReadManyFromRocksDbAsync(keys, maxBytes);
             }
 
             bytes += entries[i]!.SizeBytes;
@@ -139,35 +139,35 @@ internal sealed class EntryReader : IDisposable
         return new ValueTask<ManyEntries>(new ManyEntries(entries));
     }
 
-    // Reads the heads first, which have the sizes of the values. Then reads only the values that fit into `maxBytes`.
-    private async ValueTask<ManyEntries> ReadManyFromEngineAsync(IReadOnlyList<string> keys, long maxBytes)
+    // Reads the headers first, which have the sizes of the values. Then reads only the values that fit into `maxBytes`.
+    private async ValueTask<ManyEntries> ReadManyFromRocksDbAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys, _entryReads, EntryReadThreads);
-        int count = CountThatFit(heads, SizeBytes, maxBytes);
+        IReadOnlyList<EntryHeader?> headers = await ReadHeadersAsync(keys, _entryReads, EntryReadThreads);
+        int count = CountThatFit(headers, SizeBytes, maxBytes);
         var entries = new Entry?[count];
-        int[] leftForThreads = _engine.Use(() => ReadManyFromMemory(keys, heads, entries));
+        int[] leftForThreads = _rocksDb.Use(() => ReadManyFromMemory(keys, headers, entries));
         void ReadEntry(int i) => entries[i] = ReadFromDisk(ColumnFamily.Entries, keys[i]);
         await ReadInParallelAsync(_entryReads, EntryReadThreads, leftForThreads, ReadEntry);
 
-        // Checks again, because values may have grown since the heads were read.
+        // Checks again, because values may have grown since the headers were read.
         count = CountThatFit(entries, static entry => entry?.SizeBytes ?? 0, maxBytes);
         return new ManyEntries(entries[..count]);
     }
 
-    // Fills `entries` from the cache and the engine's memory. Returns the indexes of the keys that are left for the
-    // read threads.
-    private int[] ReadManyFromMemory(IReadOnlyList<string> keys, IReadOnlyList<EntryHead?> heads, Entry?[] entries)
+    // Fills `entries` from the cache and RocksDB's memory. Returns the indexes of the keys that are left for the read
+    // threads.
+    private int[] ReadManyFromMemory(IReadOnlyList<string> keys, IReadOnlyList<EntryHeader?> headers, Entry?[] entries)
     {
         var leftForThreads = new List<int>();
         long uncachedBytes = 0;
         for (int i = 0; i < entries.Length; i++)
         {
-            if (heads[i] is not { } head || _cache.TryGet(keys[i], out entries[i]))
+            if (headers[i] is not { } header || _cache.TryGet(keys[i], out entries[i]))
             {
                 continue;
             }
 
-            uncachedBytes += head.ValueBytes;
+            uncachedBytes += header.ValueBytes;
             if (
                 uncachedBytes > MaxCallerThreadBytes
                 || !TryReadFromMemory(ColumnFamily.Entries, keys[i], out entries[i])
@@ -199,43 +199,44 @@ internal sealed class EntryReader : IDisposable
 
     /// <summary>Like <see cref="ReadManyAsync"/>, but all entries are from one state of the store.</summary>
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        new(_entryReads.RunAsync(() => _engine.Use(() => ReadSnapshot(keys, maxBytes))));
+        new(_entryReads.RunAsync(() => _rocksDb.Use(() => ReadSnapshot(keys, maxBytes))));
 
     private ManyEntries ReadSnapshot(IReadOnlyList<string> keys, long maxBytes)
     {
-        using Snapshot snapshot = _engine.Snapshot();
-        var options = new EngineReadOptions(snapshot);
-        int count = CountThatFit(keys, key => SizeBytes(ReadRow(key, options).Head), maxBytes);
+        using Snapshot snapshot = _rocksDb.Snapshot();
+        var options = new RocksDbReadOptions(snapshot);
+        int count = CountThatFit(keys, key => SizeBytes(ReadRow(key, options).Header), maxBytes);
         return new ManyEntries([
             .. keys.Take(count).Select(key => _entryRows.Read(key, RowFormat.EncodeKey(key), options)),
         ]);
     }
 
-    // The size of the head's entry, including its value.
-    private static long SizeBytes(EntryHead? head) => head is null ? 0 : head.SizeBytes + (long)head.ValueBytes;
+    // The size of the entry, including its value.
+    private static long SizeBytes(EntryHeader? header) =>
+        header is null ? 0 : header.SizeBytes + (long)header.ValueBytes;
 
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
-        ReadHeadsAsync(keys, _headReads, HeadReadThreads);
+    public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
+        ReadHeadersAsync(keys, _headerReads, HeaderReadThreads);
 
-    private async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(
+    private async ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(
         IReadOnlyList<string> keys,
         ReadThreads threads,
         int parts
     )
     {
-        var heads = new EntryHead?[keys.Count];
-        int[] leftForThreads = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
-        await ReadInParallelAsync(threads, parts, leftForThreads, i => heads[i] = ReadHeadFromDisk(keys[i]));
-        return heads;
+        var headers = new EntryHeader?[keys.Count];
+        int[] leftForThreads = _rocksDb.Use(() => ReadHeadersFromMemory(keys, headers));
+        await ReadInParallelAsync(threads, parts, leftForThreads, i => headers[i] = ReadHeaderFromDisk(keys[i]));
+        return headers;
     }
 
-    // Fills `heads` from the cache and the engine's memory. Returns the indexes of the keys that need the disk.
-    private int[] ReadHeadsFromMemory(IReadOnlyList<string> keys, EntryHead?[] heads)
+    // Fills `headers` from the cache and RocksDB's memory. Returns the indexes of the keys that need the disk.
+    private int[] ReadHeadersFromMemory(IReadOnlyList<string> keys, EntryHeader?[] headers)
     {
         List<int>? leftForThreads = null;
-        for (int i = 0; i < heads.Length; i++)
+        for (int i = 0; i < headers.Length; i++)
         {
-            if (!TryReadHeadFromMemory(keys[i], out heads[i]))
+            if (!TryReadHeaderFromMemory(keys[i], out headers[i]))
             {
                 leftForThreads ??= [];
                 leftForThreads.Add(i);
@@ -245,13 +246,13 @@ internal sealed class EntryReader : IDisposable
         return leftForThreads?.ToArray() ?? [];
     }
 
-    private EntryHead? ReadHeadFromDisk(string key) =>
-        _engine.Get(ColumnFamily.Entries, RowFormat.EncodeKey(key), row => RowFormat.ReadEntryWithoutValue(key, row));
+    private EntryHeader? ReadHeaderFromDisk(string key) =>
+        _rocksDb.Get(ColumnFamily.Entries, RowFormat.EncodeKey(key), row => RowFormat.ReadEntryWithoutValue(key, row));
 
     public void Dispose()
     {
         _entryReads.Dispose();
-        _headReads.Dispose();
+        _headerReads.Dispose();
     }
 
     // Calls `read` for each index. Splits the indexes into at most `parts` groups, and runs each group on a read
@@ -273,18 +274,18 @@ internal sealed class EntryReader : IDisposable
         var reads = new List<Task>(parts);
         foreach (int[] part in indexes.Chunk(partSize))
         {
-            reads.Add(threads.RunAsync(() => _engine.Use(() => ReadPart(part))));
+            reads.Add(threads.RunAsync(() => _rocksDb.Use(() => ReadPart(part))));
         }
 
         await Task.WhenAll(reads);
     }
 
-    /// <summary>Reads an entry or a local-only entry from the engine, without looking in the cache.</summary>
-    public ValueTask<Entry?> ReadFromEngineAsync(ColumnFamily family, string key)
+    /// <summary>Reads an entry or a local-only entry from RocksDB, without looking in the cache.</summary>
+    public ValueTask<Entry?> ReadFromRocksDbAsync(ColumnFamily family, string key)
     {
         try
         {
-            _engine.Enter();
+            _rocksDb.Enter();
             try
             {
                 if (TryReadFromMemory(family, key, out Entry? entry))
@@ -296,7 +297,7 @@ internal sealed class EntryReader : IDisposable
             }
             finally
             {
-                _engine.Exit();
+                _rocksDb.Exit();
             }
         }
         catch (Exception e) when (e is StoreFailedException or ObjectDisposedException)
@@ -305,8 +306,8 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    // Reads from the engine's memory on the caller's thread. Returns false if the read needs the disk, or if the value
-    // is longer than MaxCallerThreadBytes.
+    // Reads from RocksDB's memory on the caller's thread. Returns false if the read needs the disk, or if the value is
+    // longer than MaxCallerThreadBytes.
     private bool TryReadFromMemory(ColumnFamily family, string key, out Entry? entry)
     {
         byte[] rented = ArrayPool<byte>.Shared.Rent(Encoding.UTF8.GetMaxByteCount(key.Length));
@@ -324,11 +325,11 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    private bool TryReadHeadFromMemory(string key, out EntryHead? head)
+    private bool TryReadHeaderFromMemory(string key, out EntryHeader? header)
     {
         if (_cache.TryGet(key, out Entry? entry))
         {
-            head = EntryHead.Of(entry);
+            header = EntryHeader.Of(entry);
             return true;
         }
 
@@ -336,11 +337,11 @@ internal sealed class EntryReader : IDisposable
         try
         {
             ReadOnlySpan<byte> encodedKey = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            return _engine.TryGetFromMemory(
+            return _rocksDb.TryGetFromMemory(
                 ColumnFamily.Entries,
                 encodedKey,
                 row => RowFormat.ReadEntryWithoutValue(key, row),
-                out head
+                out header
             );
         }
         finally
@@ -356,7 +357,7 @@ internal sealed class EntryReader : IDisposable
         Entry? entry =
             family == ColumnFamily.Entries
                 ? _entryRows.Read(key, encodedKey)
-                : _engine.Get(family, encodedKey, row => RowFormat.ReadEntry(key, row));
+                : _rocksDb.Get(family, encodedKey, row => RowFormat.ReadEntry(key, row));
         return OfferToCache(family, entry, generation);
     }
 

@@ -5,12 +5,11 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads entries from their rows in RocksDB (the engine). A short value is in the entry's row. A long value has a row
-/// of its own in another column family, so that listings need not read long values. The entry's row then yields only
-/// the <em>head</em>, the entry without its value. One atomic write stores both rows, and the value's row also has the
-/// entry's version.
+/// Reads entries from their rows in RocksDB. A short value is in the entry's row. A long value has a row of its own in
+/// another column family, so that listings need not read long values. The entry's row then yields only the header. One
+/// atomic write stores both rows, and the value's row also has the entry's version.
 /// </summary>
-internal sealed class EntryRows(Engine engine)
+internal sealed class EntryRows(RocksDatabase rocksDb)
 {
     /// <summary>Returns the current entry of a key, or <see langword="null"/>. May read from disk.</summary>
     public Entry? Read(string key, ReadOnlySpan<byte> encodedKey)
@@ -22,12 +21,12 @@ internal sealed class EntryRows(Engine engine)
 
         // A write replaced the entry after the entry's row was read and before the value's row was read. So read both
         // rows again, from one snapshot.
-        using Snapshot snapshot = engine.Snapshot();
-        return Read(key, encodedKey, new EngineReadOptions(snapshot));
+        using Snapshot snapshot = rocksDb.Snapshot();
+        return Read(key, encodedKey, new RocksDbReadOptions(snapshot));
     }
 
     /// <summary>Returns the entry of a key in the snapshot of <paramref name="options"/>, or null.</summary>
-    public Entry? Read(string key, ReadOnlySpan<byte> encodedKey, EngineReadOptions options)
+    public Entry? Read(string key, ReadOnlySpan<byte> encodedKey, RocksDbReadOptions options)
     {
         if (!TryRead(key, encodedKey, options, out Entry? entry))
         {
@@ -38,15 +37,15 @@ internal sealed class EntryRows(Engine engine)
     }
 
     /// <summary>Returns the entry of a row that was read in the snapshot of <paramref name="options"/>.</summary>
-    public Entry Read(string key, ReadOnlySpan<byte> encodedKey, ReadOnlySpan<byte> row, EngineReadOptions options)
+    public Entry Read(string key, ReadOnlySpan<byte> encodedKey, ReadOnlySpan<byte> row, RocksDbReadOptions options)
     {
-        EntryOrHead stored = RowFormat.Read(key, row);
+        EntryOrHeader stored = RowFormat.Read(key, row);
         if (stored.Entry is not null)
         {
             return stored.Entry;
         }
 
-        return ReadWithValue(stored.Head!, encodedKey, options) ?? throw MissingValue(key);
+        return ReadWithValue(stored.Header!, encodedKey, options) ?? throw MissingValue(key);
     }
 
     /// <summary>
@@ -61,32 +60,32 @@ internal sealed class EntryRows(Engine engine)
         out Entry? entry
     )
     {
-        bool isRowRead = engine.TryGetFromMemory(
+        bool isRowRead = rocksDb.TryGetFromMemory(
             family,
             encodedKey,
-            row => ReadEntryOrHead(maxValueBytes, key, row),
-            out EntryOrHead stored
+            row => ReadEntryOrHeader(maxValueBytes, key, row),
+            out EntryOrHeader stored
         );
         entry = stored.Entry;
 
-        // Without a head there is nothing more to read: the entry is complete, the key has no row, or the row is on
+        // Without a header there is nothing more to read: the entry is complete, the key has no row, or the row is on
         // disk.
-        if (!isRowRead || stored.Head is not { } head)
+        if (!isRowRead || stored.Header is not { } header)
         {
             return isRowRead;
         }
 
-        // Any other family than Entries has local-only entries. There, ReadEntryOrHead returns a head only if the row
-        // is longer than `maxValueBytes`.
-        if (family != ColumnFamily.Entries || head.ValueBytes > maxValueBytes)
+        // Any other family than Entries has local-only entries. There, ReadEntryOrHeader returns a header only if the
+        // row is longer than `maxValueBytes`.
+        if (family != ColumnFamily.Entries || header.ValueBytes > maxValueBytes)
         {
             return false;
         }
 
-        bool isInMemory = engine.TryGetFromMemory(
+        bool isInMemory = rocksDb.TryGetFromMemory(
             ColumnFamily.Values,
             encodedKey,
-            row => RowFormat.ReadValue(head.Version, row),
+            row => RowFormat.ReadValue(header.Version, row),
             out byte[]? value
         );
 
@@ -96,51 +95,51 @@ internal sealed class EntryRows(Engine engine)
             return false;
         }
 
-        entry = ToEntry(head, value);
+        entry = ToEntry(header, value);
         return true;
     }
 
-    // Returns only the head if the row is longer than `maxValueBytes`, so that the value is not copied. Only local-only
-    // entries have such long rows, because their values never get a row of their own.
-    private static EntryOrHead ReadEntryOrHead(int maxValueBytes, string key, ReadOnlySpan<byte> row)
+    // Returns only the header if the row is longer than `maxValueBytes`, so that the value is not copied. Only
+    // local-only entries have such long rows, because their values never get a row of their own.
+    private static EntryOrHeader ReadEntryOrHeader(int maxValueBytes, string key, ReadOnlySpan<byte> row)
     {
         if (row.Length > maxValueBytes)
         {
-            return new EntryOrHead(Entry: null, RowFormat.ReadEntryWithoutValue(key, row));
+            return new EntryOrHeader(Entry: null, RowFormat.ReadEntryWithoutValue(key, row));
         }
 
         return RowFormat.Read(key, row);
     }
 
     // Returns false if the entry has a separate value, and the row of that value is missing or has another version.
-    private bool TryRead(string key, ReadOnlySpan<byte> encodedKey, EngineReadOptions? options, out Entry? entry)
+    private bool TryRead(string key, ReadOnlySpan<byte> encodedKey, RocksDbReadOptions? options, out Entry? entry)
     {
-        EntryOrHead stored = engine.Get(ColumnFamily.Entries, encodedKey, row => RowFormat.Read(key, row), options);
-        if (stored.Head is null)
+        EntryOrHeader stored = rocksDb.Get(ColumnFamily.Entries, encodedKey, row => RowFormat.Read(key, row), options);
+        if (stored.Header is null)
         {
             entry = stored.Entry;
             return true;
         }
 
-        entry = ReadWithValue(stored.Head, encodedKey, options);
+        entry = ReadWithValue(stored.Header, encodedKey, options);
         return entry is not null;
     }
 
-    private Entry? ReadWithValue(EntryHead head, ReadOnlySpan<byte> encodedKey, EngineReadOptions? options)
+    private Entry? ReadWithValue(EntryHeader header, ReadOnlySpan<byte> encodedKey, RocksDbReadOptions? options)
     {
-        byte[]? value = engine.Get(
+        byte[]? value = rocksDb.Get(
             ColumnFamily.Values,
             encodedKey,
-            row => RowFormat.ReadValue(head.Version, row),
+            row => RowFormat.ReadValue(header.Version, row),
             options
         );
-        return value is null ? null : ToEntry(head, value);
+        return value is null ? null : ToEntry(header, value);
     }
 
     /// <summary>Joins the two rows of an entry with a long value.</summary>
-    public static Entry ToEntry(EntryHead head, byte[] value) =>
-        new(head.Key, value, head.Format, head.Version, head.ExpiresAt);
+    public static Entry ToEntry(EntryHeader header, byte[] value) =>
+        new(header.Key, value, header.Format, header.Version, header.ExpiresAt);
 
     private StoreFailedException MissingValue(string key) =>
-        engine.Fail("reading", $"the value of key '{InternalKeys.NameOf(key)}' is missing", isDamage: true);
+        rocksDb.Fail("reading", $"the value of key '{SystemKeys.NameOf(key)}' is missing", isDamage: true);
 }

@@ -32,7 +32,7 @@ internal sealed class GroupCommitter : IDisposable
     private const int MaxOperationsPerFsync = 256;
 
     private readonly StoreWriter _writer;
-    private readonly Engine _engine;
+    private readonly RocksDatabase _rocksDb;
     private readonly DataDirectory _directory;
     private readonly StorageInstruments _instruments;
     private readonly TimeProvider _time;
@@ -44,12 +44,12 @@ internal sealed class GroupCommitter : IDisposable
     private bool _isClosed; // guarded by _queue
 
     private readonly List<Operation> _awaitingFsync = []; // in write order
-    private long _fsyncedEngineSequence = -1;
+    private long _fsyncedRocksDbSequence = -1;
     private volatile StoreState _state;
 
     public GroupCommitter(
         StoreWriter writer,
-        Engine engine,
+        RocksDatabase rocksDb,
         DataDirectory directory,
         StorageInstruments instruments,
         TimeProvider time,
@@ -57,7 +57,7 @@ internal sealed class GroupCommitter : IDisposable
     )
     {
         _writer = writer;
-        _engine = engine;
+        _rocksDb = rocksDb;
         _directory = directory;
         _instruments = instruments;
         _time = time;
@@ -97,7 +97,7 @@ internal sealed class GroupCommitter : IDisposable
         }
 
         _thread.Join();
-        if (_engine.Failure is null)
+        if (_rocksDb.Failure is null)
         {
             try
             {
@@ -105,7 +105,7 @@ internal sealed class GroupCommitter : IDisposable
             }
             catch (StoreFailedException)
             {
-                // No caller waits for this last fsync, and the engine has already reported its failure.
+                // No caller waits for this last fsync, and RocksDB has already reported its failure.
             }
         }
     }
@@ -161,7 +161,7 @@ internal sealed class GroupCommitter : IDisposable
         try
         {
             ThrowIfFailed();
-            long sequenceBefore = _engine.Sequence;
+            long sequenceBefore = _rocksDb.Sequence;
             operation.Run(_writer);
             if (operation.Completion == CompletionPoint.Fsynced && MustWaitForFsync(sequenceBefore))
             {
@@ -180,13 +180,14 @@ internal sealed class GroupCommitter : IDisposable
         operation.Complete(_state);
     }
 
-    // The engine's sequence changes if the operation wrote something. An operation that wrote nothing still waits if
+    // RocksDB's sequence changes if the operation wrote something. An operation that wrote nothing still waits if
     // earlier operations await their fsync, because its result may depend on their writes.
     private bool MustWaitForFsync(long sequenceBefore) =>
-        _awaitingFsync.Count > 0 || _engine.Sequence != sequenceBefore;
+        _awaitingFsync.Count > 0 || _rocksDb.Sequence != sequenceBefore;
 
     // Returns the failure for the callers, and makes sure that the store accepts no more writes. A StoreFailedException
-    // means that Engine.Fail has already stopped all writes. For any other exception, this method calls Engine.Fail.
+    // means that RocksDatabase.Fail has already stopped all writes. For any other exception, this method calls
+    // RocksDatabase.Fail.
     private StoreFailedException FailStore(Exception exception, string action)
     {
         if (exception is StoreFailedException failure)
@@ -194,7 +195,7 @@ internal sealed class GroupCommitter : IDisposable
             return failure;
         }
 
-        return _engine.Fail(action, exception.ToString(), isDamage: false);
+        return _rocksDb.Fail(action, exception.ToString(), isDamage: false);
     }
 
     private void FsyncAndComplete()
@@ -219,22 +220,22 @@ internal sealed class GroupCommitter : IDisposable
 
     private void FsyncWalIfChanged()
     {
-        long sequence = _engine.Sequence;
-        if (sequence == _fsyncedEngineSequence)
+        long sequence = _rocksDb.Sequence;
+        if (sequence == _fsyncedRocksDbSequence)
         {
             return;
         }
 
         long startedAt = _time.GetTimestamp();
-        _engine.FsyncWal();
+        _rocksDb.FsyncWal();
         _instruments.OnWalFsynced(_time.GetElapsedTime(startedAt));
         _directory.RecordFsynced(sequence);
-        _fsyncedEngineSequence = sequence;
+        _fsyncedRocksDbSequence = sequence;
     }
 
     private void ThrowIfFailed()
     {
-        if (_engine.Failure is { } failure)
+        if (_rocksDb.Failure is { } failure)
         {
             throw new StoreFailedException("the store accepts no more writes until it is reopened", failure);
         }

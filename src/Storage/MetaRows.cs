@@ -181,7 +181,7 @@ internal static class MetaRows
             .Long(state.CompactedThrough)
             .Flag(state.IsFullySynced)
             .Long(state.HighestEpoch)
-            .Id(state.History)
+            .Id(state.Timeline)
             .Long(state.Entries)
             .Long(state.LocalEntries)
             .Long(state.LiveBytes)
@@ -203,7 +203,7 @@ internal static class MetaRows
             CompactedThrough = reader.Long(),
             IsFullySynced = reader.Flag(),
             HighestEpoch = reader.Long(),
-            History = reader.Id(),
+            Timeline = reader.Id(),
             Entries = reader.Long(),
             LocalEntries = reader.Long(),
             LiveBytes = reader.Long(),
@@ -263,14 +263,14 @@ internal static class MetaRows
         if (view is not null)
         {
             row.Long(view.Epoch)
-                .Id(view.History)
+                .Id(view.Timeline)
                 .Flag(view.OtherInSync)
                 .Flag(view.IsForced)
-                .Flag(view.IsContested)
+                .Flag(view.IsSplitBrain)
                 .Flag(view.Other is not null);
             WriteMaster(row, view.Primary);
             WriteMaster(row, view.Other);
-            WriteReservationAndMaintenance(row, view);
+            WriteRestartGraceAndMaintenance(row, view);
         }
     }
 
@@ -278,26 +278,23 @@ internal static class MetaRows
     {
         var reader = new RowReader(row);
         long epoch = reader.Long();
-        Guid history = reader.Id();
+        Guid timeline = reader.Id();
         bool otherInSync = reader.Flag();
         bool isForced = reader.Flag();
-        bool isContested = reader.Flag();
+        bool isSplitBrain = reader.Flag();
         bool hasOther = reader.Flag();
         MasterId primary = ReadMaster(ref reader);
         MasterId? other = hasOther ? ReadMaster(ref reader) : null;
-        var view = new MasterView(epoch, history, primary, other, otherInSync, isForced, isContested);
-        return ReadReservationAndMaintenance(ref reader, view);
+        var view = new MasterView(epoch, timeline, primary, other, otherInSync, isForced, isSplitBrain);
+        return ReadRestartGraceAndMaintenance(ref reader, view);
     }
 
-    private static void WriteReservationAndMaintenance(RowWriter row, MasterView view)
+    private static void WriteRestartGraceAndMaintenance(RowWriter row, MasterView view)
     {
-        row.Flag(view.Reservation is not null);
-        if (view.Reservation is { } reservation)
+        row.Flag(view.RestartGrace is not null);
+        if (view.RestartGrace is { } grace)
         {
-            row.Text(reservation.Name)
-                .Id(reservation.StoreId)
-                .Position(reservation.AppliedThrough)
-                .Long(reservation.Duration.Ticks);
+            row.Text(grace.Name).Id(grace.StoreId).Position(grace.AppliedThrough).Long(grace.Duration.Ticks);
         }
 
         Maintenance[] maintenances = [.. Maintenance.All(view.Maintenance)];
@@ -308,10 +305,10 @@ internal static class MetaRows
         }
     }
 
-    private static MasterView ReadReservationAndMaintenance(ref RowReader reader, MasterView view)
+    private static MasterView ReadRestartGraceAndMaintenance(ref RowReader reader, MasterView view)
     {
-        bool hasReservation = reader.Flag();
-        RestartReservation? reservation = hasReservation ? ReadReservation(ref reader) : null;
+        bool hasRestartGrace = reader.Flag();
+        RestartGrace? grace = hasRestartGrace ? ReadRestartGrace(ref reader) : null;
         var maintenances = new Maintenance[reader.Int()];
         for (int i = 0; i < maintenances.Length; i++)
         {
@@ -327,18 +324,18 @@ internal static class MetaRows
 
         return view with
         {
-            Reservation = reservation,
+            RestartGrace = grace,
             Maintenance = list,
         };
     }
 
-    private static RestartReservation ReadReservation(ref RowReader reader)
+    private static RestartGrace ReadRestartGrace(ref RowReader reader)
     {
         string name = reader.Text()!;
         Guid storeId = reader.Id();
         LogPosition appliedThrough = reader.Position();
         TimeSpan duration = TimeSpan.FromTicks(reader.Long());
-        return new RestartReservation(name, storeId, appliedThrough, duration);
+        return new RestartGrace(name, storeId, appliedThrough, duration);
     }
 
     private static SyncCursor? ReadCursor(ReadOnlySpan<byte> row)

@@ -217,8 +217,8 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
             MarkForQuarantine(QuarantineReason.Replaced, $"the repaired store of {damaged.Name} takes its place");
         }
 
-        // The attempt is recorded last. If the process ends before this line, the description shows no new attempt, and
-        // the repair runs again.
+        // The attempt is recorded last. If the process exits before this line, the description shows no new attempt,
+        // and the repair runs again.
         UpdateDescription(damaged with { Repair = attempt });
         return (attempt, replacesStore);
     }
@@ -250,15 +250,12 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
 
         void OnMissing(KeyVersion version)
         {
-            if (!InternalKeys.IsInDigest(version.Key))
+            if (!SystemKeys.IsInDigest(version.Key))
             {
                 return;
             }
 
-            string keyAsJson = JsonSerializer.Serialize(
-                InternalKeys.NameOf(version.Key),
-                QuarantineJson.Default.String
-            );
+            string keyAsJson = JsonSerializer.Serialize(SystemKeys.NameOf(version.Key), QuarantineJson.Default.String);
             file.WriteLine(keyAsJson);
             missingCount++;
             if (firstMissingKeys.Count < RepairAttempt.MaxNamed)
@@ -358,7 +355,7 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
     private static string Serialize(QuarantinedStore store, bool hasLocalEntriesToCopy) =>
         JsonSerializer.Serialize(new Description(store, hasLocalEntriesToCopy), QuarantineJson.Default.Description);
 
-    /// <summary>The content of <c>kept.json</c>.</summary>
+    /// <summary>The content of <c>quarantine.json</c>.</summary>
     /// <param name="Store">The quarantined store.</param>
     /// <param name="HasLocalEntries">True if the store's local-only entries still have to be copied.</param>
     private sealed record Description(QuarantinedStore Store, bool HasLocalEntries);

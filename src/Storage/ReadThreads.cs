@@ -12,8 +12,6 @@ internal sealed class ReadThreads : IDisposable
     private readonly Thread[] _threads;
     private bool _isClosed; // guarded by _queue
 
-    /// <param name="name">Name of the threads.</param>
-    /// <param name="threads">The number of threads, and so of concurrent reads.</param>
     public ReadThreads(string name, int threads)
     {
         _threads = [.. Enumerable.Range(0, threads).Select(_ => new Thread(Run) { IsBackground = true, Name = name })];

@@ -16,7 +16,7 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
     private const int BelowAllBytes = -1;
     private const int AboveAllBytes = 256;
 
-    private readonly Iterator _rows = db.Scan(family, new EngineReadOptions(fillCache: false));
+    private readonly Iterator _rows = db.Scan(family, new RocksDbReadOptions(fillCache: false));
     private readonly RowWriter _lastKey = new(); // a copy of the key of the last readable row
     private bool _hasReadRow;
 

@@ -12,10 +12,9 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Implements <see cref="IStore"/> on RocksDB (the engine). One thread writes and fsyncs, see
-/// <see cref="GroupCommitter"/>. Reads run on the caller's thread if the data is in memory, otherwise on
-/// <see cref="ReadThreads"/>. After a failed write or detected damage, the store accepts no more writes until it is
-/// reopened.
+/// Implements <see cref="IStore"/> on RocksDB. One thread writes and fsyncs, see <see cref="GroupCommitter"/>. Reads
+/// run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
+/// detected damage, the store accepts no more writes until it is reopened.
 /// </summary>
 public sealed partial class RocksStore : IStore
 {
@@ -26,7 +25,7 @@ public sealed partial class RocksStore : IStore
 
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
-    private readonly Engine _engine;
+    private readonly RocksDatabase _rocksDb;
     private readonly EntryReader _reader;
     private readonly StoreScanner _scanner;
     private readonly ScanSnapshots<Snapshot> _snapshots;
@@ -49,20 +48,20 @@ public sealed partial class RocksStore : IStore
         _directory = directory;
         _quarantine = new Quarantine(options, this);
         Id = opened.Id;
-        _engine = new Engine(db, OnFailed, options.RowCacheBytes);
+        _rocksDb = new RocksDatabase(db, OnFailed, options.RowCacheBytes);
         var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
-        var entryRows = new EntryRows(_engine);
-        _reader = new EntryReader(_engine, entryRows, cache, options.NodeName);
+        var entryRows = new EntryRows(_rocksDb);
+        _reader = new EntryReader(_rocksDb, entryRows, cache, options.NodeName);
         _snapshots = new ScanSnapshots<Snapshot>(options.TimeProvider, static snapshot => snapshot.Dispose());
-        _scanner = new StoreScanner(_engine, entryRows, _snapshots);
+        _scanner = new StoreScanner(_rocksDb, entryRows, _snapshots);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
-        _backup = new StoreBackup(_engine, entryRows, _listingScans, options.ClusterId);
-        _writer = new StoreWriter(_engine, cache, directory, _instruments, options, opened);
+        _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId);
+        _writer = new StoreWriter(_rocksDb, cache, directory, _instruments, options, opened);
         _committer = new GroupCommitter(
             _writer,
-            _engine,
+            _rocksDb,
             directory,
             _instruments,
             options.TimeProvider,
@@ -78,7 +77,7 @@ public sealed partial class RocksStore : IStore
     public StoreState State => _committer.State;
 
     /// <summary>The reason why this store accepts no more writes, or <see langword="null"/>. Thread-safe.</summary>
-    public StoreFailedException? Failure => _engine.Failure;
+    public StoreFailedException? Failure => _rocksDb.Failure;
 
     /// <summary>True if the next <see cref="Open"/> will move this store into quarantine.</summary>
     public bool IsMarkedForQuarantine => _quarantine.IsMarked;
@@ -198,7 +197,7 @@ public sealed partial class RocksStore : IStore
     public static BackupInfo Verify(Stream file) => BackupFile.Check(file);
 
     /// <summary>
-    /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no
+    /// Replaces the store in a folder with a new one from a backup. The new store has its own id and timeline, and no
     /// view. The new store's highest epoch is far above the backup's, so that no version is used twice. The old store
     /// stays in place until the new store is complete. The next start copies the old store's local-only entries into
     /// the new store. Root works with the permissions of the folder's owner, who also owns the new files.
@@ -256,14 +255,14 @@ public sealed partial class RocksStore : IStore
 
     /// <inheritdoc/>
     /// <remarks>Also rejects a sync of changes after an incomplete full sync.</remarks>
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history)
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline)
     {
         if (kind is not (SyncKind.Full or SyncKind.Changes))
         {
             throw new ArgumentOutOfRangeException(nameof(kind), kind, "not a kind that can be started");
         }
 
-        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.StartSync(epoch, kind, history)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.StartSync(epoch, kind, timeline)));
     }
 
     /// <inheritdoc/>
@@ -306,7 +305,7 @@ public sealed partial class RocksStore : IStore
     /// <inheritdoc/>
     public IKeyReader OpenSnapshot()
     {
-        _engine.Enter();
+        _rocksDb.Enter();
         return new SnapshotReader(this);
     }
 
@@ -315,7 +314,7 @@ public sealed partial class RocksStore : IStore
 
     /// <inheritdoc/>
     public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
-        State.LocalEntries == 0 ? default : _reader.ReadFromEngineAsync(ColumnFamily.Local, key);
+        State.LocalEntries == 0 ? default : _reader.ReadFromRocksDbAsync(ColumnFamily.Local, key);
 
     /// <inheritdoc/>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
@@ -323,14 +322,14 @@ public sealed partial class RocksStore : IStore
 
     /// <inheritdoc/>
     /// <remarks>
-    /// Does not use the threads of <see cref="ReadHeadsAsync"/>, so this read cannot delay the evaluation of writes.
+    /// Does not use the threads of <see cref="ReadHeadersAsync"/>, so this read cannot delay the evaluation of writes.
     /// </remarks>
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         _reader.ReadSnapshotAsync(keys, maxBytes);
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
-        _reader.ReadHeadsAsync(keys);
+    public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
+        _reader.ReadHeadersAsync(keys);
 
     /// <inheritdoc/>
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
@@ -344,28 +343,28 @@ public sealed partial class RocksStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan)
+    public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
-        return RunScanAsync(_listingScans, () => _scanner.ScanHeads(scan));
+        return RunScanAsync(_listingScans, () => _scanner.ScanHeaders(scan));
     }
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+    public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,
         int limit,
         TaskKind kind = TaskKind.None
     )
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(limit);
-        if (now.UtcTicks < _engine.ExpiryWatermarks[(int)kind].Ticks)
+        if (now.UtcTicks < _rocksDb.ExpiryWatermarks[(int)kind].Ticks)
         {
             return new([]);
         }
 
         // Writes can wait for deferred tasks, so those must not wait for the listings of clients.
         ReadThreads threads = kind == TaskKind.None ? _listingScans : _replicationScans;
-        return RunScanAsync<IReadOnlyList<EntryHead>>(threads, () => _scanner.ReadExpired(now, limit, kind));
+        return RunScanAsync<IReadOnlyList<EntryHeader>>(threads, () => _scanner.ReadExpired(now, limit, kind));
     }
 
     /// <inheritdoc/>
@@ -457,7 +456,7 @@ public sealed partial class RocksStore : IStore
     public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default) =>
         _backup.WriteAsync(destination, cancellationToken);
 
-    /// <summary>Completes and fsyncs queued writes, waits for readers, and closes the engine.</summary>
+    /// <summary>Completes and fsyncs queued writes, waits for readers, and closes the database.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -467,11 +466,11 @@ public sealed partial class RocksStore : IStore
 
         // Joining threads here would block the caller's scheduler.
         await RunOnOwnThreadAsync(_committer.Dispose);
-        await _engine.CloseAsync();
+        await _rocksDb.CloseAsync();
         _snapshots.Dispose();
         _scrub?.Dispose();
         await RunOnOwnThreadAsync(StopReads);
-        await RunOnOwnThreadAsync(_engine.Dispose);
+        await RunOnOwnThreadAsync(_rocksDb.Dispose);
         _instruments.Dispose();
         _quarantine.Dispose();
         _directory.Dispose();
@@ -479,7 +478,7 @@ public sealed partial class RocksStore : IStore
     }
 
     /// <summary>Writes the rows in RocksDB's memory to its table files. For tests that damage those files.</summary>
-    internal void Flush() => _engine.Flush();
+    internal void Flush() => _rocksDb.Flush();
 
     private static Task RunOnOwnThreadAsync(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
@@ -489,7 +488,7 @@ public sealed partial class RocksStore : IStore
         if (restart || _scrub is null)
         {
             _scrub?.Dispose();
-            _scrub = new StoreScrub(_engine);
+            _scrub = new StoreScrub(_rocksDb);
         }
 
         ScrubResult? result = _scrub.Step();
@@ -503,7 +502,7 @@ public sealed partial class RocksStore : IStore
     }
 
     private ValueTask<T> RunScanAsync<T>(ReadThreads threads, Func<T> read) =>
-        new(threads.RunAsync(() => _engine.Use(read)));
+        new(threads.RunAsync(() => _rocksDb.Use(read)));
 
     private void StopReads()
     {
@@ -527,30 +526,30 @@ public sealed partial class RocksStore : IStore
     private sealed class SnapshotReader(RocksStore store) : IKeyReader
     {
         private readonly long _applied = store.State.Applied.Sequence; // read first, so the snapshot has all of it
-        private readonly Snapshot _snapshot = store._engine.Snapshot();
+        private readonly Snapshot _snapshot = store._rocksDb.Snapshot();
 
         public KeyCounts KeyCounts =>
-            store._engine.Get(
+            store._rocksDb.Get(
                 ColumnFamily.Meta,
                 MetaRows.Groups,
                 MetaRows.ReadKeyCounts,
-                new EngineReadOptions(_snapshot)
+                new RocksDbReadOptions(_snapshot)
             ) ?? StoreState.Empty.KeyCounts;
 
         public KeyState Read(string key, bool needsValue)
         {
             KeyState present = store._reader.Read(key, needsValue);
-            return store.IsUnchanged(present.Head?.Version, _applied)
+            return store.IsUnchanged(present.Header?.Version, _applied)
                 ? present
                 : store._reader.Read(key, needsValue, _snapshot);
         }
 
-        public HeadPage ScanHeads(HeadScan scan) => store._scanner.ScanHeads(scan, _snapshot);
+        public HeaderPage ScanHeaders(HeaderScan scan) => store._scanner.ScanHeaders(scan, _snapshot);
 
         public void Dispose()
         {
             _snapshot.Dispose();
-            store._engine.Exit();
+            store._rocksDb.Exit();
         }
     }
 

@@ -7,39 +7,39 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Builds one atomic write to RocksDB (the engine): entries, and their rows in the indexes of changes, tombstones and
-/// expiries. Also sums up how the write changes the counts and the digest in the store's state. "This batch" always
-/// means the RocksDB write. A <see cref="Batch"/> of the replicated log is something else, which
-/// <see cref="PutPending"/> stores as one row. Writer thread only.
+/// Builds one atomic write to RocksDB: entries, and their rows in the indexes of changes, tombstones and expiries. Also
+/// sums up how the write changes the counts and the digest in the store's state. "This batch" always means the RocksDB
+/// write. A <see cref="Batch"/> of the replicated log is something else, which <see cref="PutPending"/> stores as one
+/// row. Writer thread only.
 /// </summary>
 internal sealed class RowBatch : IDisposable
 {
-    private readonly Engine _engine;
+    private readonly RocksDatabase _rocksDb;
     private readonly WriteBatch _writeBatch = new();
     private readonly RowWriter _keyBuffer = new();
     private readonly RowWriter _rowBuffer = new();
 
-    // The new header of each key that this batch changes; null for a removed key. The engine cannot supply these
-    // headers, because it shows the changes only after this batch is written.
-    private readonly Dictionary<string, RowHeader?> _changedHeaders;
+    // The new metadata of each key that this batch changes; null for a removed key. RocksDB cannot supply it, because
+    // the changes are visible only after this batch is written.
+    private readonly Dictionary<string, RowMetadata?> _changedMetadata;
 
-    /// <param name="engine">The engine that the batch is written to.</param>
-    /// <param name="reusedHeaders">
-    /// The dictionary for the headers of the changed keys, which the constructor clears. Consecutive batches share one
+    /// <param name="rocksDb">The database that the batch is written to.</param>
+    /// <param name="reusedMetadata">
+    /// The dictionary for the metadata of the changed keys, which the constructor clears. Consecutive batches share one
     /// dictionary, to avoid allocating a large one for each batch.
     /// </param>
-    public RowBatch(Engine engine, Dictionary<string, RowHeader?> reusedHeaders)
+    public RowBatch(RocksDatabase rocksDb, Dictionary<string, RowMetadata?> reusedMetadata)
     {
-        _engine = engine;
-        _changedHeaders = reusedHeaders;
-        _changedHeaders.Clear();
+        _rocksDb = rocksDb;
+        _changedMetadata = reusedMetadata;
+        _changedMetadata.Clear();
     }
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>
     public long Bytes { get; private set; }
 
     /// <summary>The keys whose entries change.</summary>
-    public IReadOnlyCollection<string> Keys => _changedHeaders.Keys;
+    public IReadOnlyCollection<string> Keys => _changedMetadata.Keys;
 
     public bool IsEmpty => Bytes == 0;
 
@@ -59,7 +59,7 @@ internal sealed class RowBatch : IDisposable
         bool wasLive = RemoveOldRowsAndCounts(entry.Key, existing, keepValueRow: hasSeparateValue);
         if (!wasLive && !entry.IsTombstone)
         {
-            _engine.TombstoneRanges.OnCreating(entry.Key, _engine.Sequence);
+            _rocksDb.TombstoneRanges.OnCreating(entry.Key, _rocksDb.Sequence);
         }
 
         long orderedAtTicks = orderedAt.UtcTicks;
@@ -96,10 +96,10 @@ internal sealed class RowBatch : IDisposable
         if (expiry is { } expiresAtTicks)
         {
             Put(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiresAtTicks, entry.Key), []);
-            _engine.ExpiryWatermarks[(int)InternalKeys.TaskKindOf(entry.Key)].Lower(expiresAtTicks);
+            _rocksDb.ExpiryWatermarks[(int)SystemKeys.TaskKindOf(entry.Key)].Lower(expiresAtTicks);
         }
 
-        _changedHeaders[entry.Key] = new RowHeader(
+        _changedMetadata[entry.Key] = new RowMetadata(
             entry.Version,
             entry.IsTombstone ? orderedAtTicks : null,
             expiry,
@@ -114,13 +114,13 @@ internal sealed class RowBatch : IDisposable
     {
         RemoveOldRowsAndCounts(key, existing, keepValueRow: false);
         Delete(ColumnFamily.Entries, _keyBuffer.Clear().Tail(key));
-        _changedHeaders[key] = null;
+        _changedMetadata[key] = null;
     }
 
     /// <summary>
-    /// Returns the header that a key will have once this batch is written; null if the key will have no row.
+    /// Returns the metadata that a key will have once this batch is written; null if the key will have no row.
     /// </summary>
-    public RowHeader? Find(string key) => FindExisting(key, ExistingRow.Unknown);
+    public RowMetadata? Find(string key) => FindExisting(key, ExistingRow.Unknown);
 
     /// <summary>Stores a batch of the replicated log that is persisted but not yet applied.</summary>
     public void PutPending(Batch batch) =>
@@ -145,29 +145,29 @@ internal sealed class RowBatch : IDisposable
 
     public void PutMeta(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row)
     {
-        _engine.Put(_writeBatch, ColumnFamily.Meta, name, row);
+        _rocksDb.Put(_writeBatch, ColumnFamily.Meta, name, row);
         Bytes += name.Length + row.Length;
     }
 
     public void Write()
     {
         PutChangeIndexRows();
-        _engine.Write(_writeBatch);
-        Array.ForEach(_engine.ExpiryWatermarks, static watermark => watermark.EndWrite());
+        _rocksDb.Write(_writeBatch);
+        Array.ForEach(_rocksDb.ExpiryWatermarks, static watermark => watermark.EndWrite());
     }
 
     public void Dispose() => _writeBatch.Dispose();
 
-    // Adds the rows of the change index. Sorts them by sequence first, because the engine inserts sorted rows faster,
-    // and the entries of a learner's full sync arrive in key order.
+    // Adds the rows of the change index. Sorts them by sequence first, because RocksDB inserts sorted rows faster, and
+    // the entries of a learner's full sync arrive in key order.
     private void PutChangeIndexRows()
     {
-        long[] sequences = new long[_changedHeaders.Count];
-        string[] keys = new string[_changedHeaders.Count];
+        long[] sequences = new long[_changedMetadata.Count];
+        string[] keys = new string[_changedMetadata.Count];
         int count = 0;
-        foreach ((string key, RowHeader? header) in _changedHeaders)
+        foreach ((string key, RowMetadata? metadata) in _changedMetadata)
         {
-            if (header is { } changed)
+            if (metadata is { } changed)
             {
                 sequences[count] = changed.Version.Sequence;
                 keys[count] = key;
@@ -178,13 +178,13 @@ internal sealed class RowBatch : IDisposable
         Array.Sort(sequences, keys, 0, count);
         for (int i = 0; i < count; i++)
         {
-            // For an internal key, the index row holds the size of the entry's key and value. So a purge of idempotency
+            // For a system key, the index row holds the size of the entry's key and value. So a purge of idempotency
             // records can lower the counts without reading the records.
             ReadOnlySpan<byte> size = [];
-            if (InternalKeys.IsInternal(keys[i]))
+            if (SystemKeys.IsSystem(keys[i]))
             {
-                RowHeader header = _changedHeaders[keys[i]]!.Value;
-                size = _rowBuffer.Clear().Int((int)header.LiveBytes).Written;
+                RowMetadata metadata = _changedMetadata[keys[i]]!.Value;
+                size = _rowBuffer.Clear().Int((int)metadata.LiveBytes).Written;
             }
 
             Put(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, sequences[i], keys[i]), size);
@@ -223,49 +223,49 @@ internal sealed class RowBatch : IDisposable
         return old.TombstoneTicks is null;
     }
 
-    private RowHeader? FindExisting(string key, ExistingRow existing)
+    private RowMetadata? FindExisting(string key, ExistingRow existing)
     {
-        if (_changedHeaders.TryGetValue(key, out RowHeader? changed))
+        if (_changedMetadata.TryGetValue(key, out RowMetadata? changed))
         {
             return changed;
         }
 
         if (existing.IsKnown)
         {
-            return existing.Header;
+            return existing.Metadata;
         }
 
         byte[] encodedKey = RowFormat.EncodeKey(key);
-        return _engine.Get<RowHeader?>(ColumnFamily.Entries, encodedKey, row =>
-            RowFormat.ReadRowHeader(encodedKey.Length, row)
+        return _rocksDb.Get<RowMetadata?>(ColumnFamily.Entries, encodedKey, row =>
+            RowFormat.ReadRowMetadata(encodedKey.Length, row)
         );
     }
 
     private void Put(ColumnFamily family, RowWriter key, ReadOnlySpan<byte> row)
     {
-        _engine.Put(_writeBatch, family, key.Written, row);
+        _rocksDb.Put(_writeBatch, family, key.Written, row);
         Bytes += key.Written.Length + row.Length;
     }
 
     private void Delete(ColumnFamily family, RowWriter key)
     {
-        _engine.Delete(_writeBatch, family, key.Written);
+        _rocksDb.Delete(_writeBatch, family, key.Written);
         Bytes += key.Written.Length;
     }
 }
 
 /// <summary>
-/// The caller's knowledge of a key's present row: nothing, that there is no row, or the row's header.
+/// The caller's knowledge of a key's present row: nothing, that there is no row, or the row's metadata.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
-internal readonly record struct ExistingRow(bool IsKnown, RowHeader? Header)
+internal readonly record struct ExistingRow(bool IsKnown, RowMetadata? Metadata)
 {
     /// <summary>The caller has not read the row. This is the default value.</summary>
     public static ExistingRow Unknown => default;
 
     /// <summary>The caller knows that the key has no row.</summary>
-    public static ExistingRow None => new(IsKnown: true, Header: null);
+    public static ExistingRow None => new(IsKnown: true, Metadata: null);
 
-    /// <summary>The caller knows that the key has a row with this header.</summary>
-    public static ExistingRow Entry(RowHeader header) => new(IsKnown: true, header);
+    /// <summary>The caller knows that the key has a row with this metadata.</summary>
+    public static ExistingRow Entry(RowMetadata metadata) => new(IsKnown: true, metadata);
 }

@@ -5,8 +5,8 @@ using System.Runtime.InteropServices;
 namespace Diststore.Storage;
 
 /// <summary>
-/// The entry rows that were last read or written. A look-up in RocksDB (the engine) takes several times as long, even
-/// if its blocks are in memory. Thread-safe; a look-up takes no lock.
+/// The entry rows that were last read or written. A look-up in RocksDB takes several times as long, even if its blocks
+/// are in memory. Thread-safe; a look-up takes no lock.
 /// </summary>
 /// <remarks>
 /// The rows are appended to a ring, and the newest row overwrites the oldest ones, as in MICA (Lim et al., NSDI 2014).
@@ -51,7 +51,7 @@ internal sealed unsafe class RowCache : IDisposable
         _end = _ringBytes + 1;
     }
 
-    /// <summary>Read this before a look-up in the engine, for <see cref="Offer"/>.</summary>
+    /// <summary>Read this before a look-up in RocksDB, for <see cref="Offer"/>.</summary>
     public long Generation => Volatile.Read(ref _generation);
 
     /// <summary>Finds the row of a key, and copies it into a buffer of <see cref="MaxRecordBytes"/>.</summary>
@@ -81,7 +81,7 @@ internal sealed unsafe class RowCache : IDisposable
         return true;
     }
 
-    /// <summary>Adds a row that was read from the engine, unless a write may have replaced it meanwhile.</summary>
+    /// <summary>Adds a row that was read from RocksDB, unless a write may have replaced it meanwhile.</summary>
     public void Offer(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row, long generation)
     {
         lock (_lock)
@@ -103,7 +103,7 @@ internal sealed unsafe class RowCache : IDisposable
     }
 
     /// <summary>
-    /// Removes the keys that the engine is about to change. Otherwise a reader could see the new row in the engine, and
+    /// Removes the keys that RocksDB is about to change. Otherwise a reader could see the new row in RocksDB, and
     /// afterwards the old row here. Only one write at a time.
     /// </summary>
     public void BeginWrite(List<Change> changes)
@@ -118,7 +118,7 @@ internal sealed unsafe class RowCache : IDisposable
         }
     }
 
-    /// <summary>Adds the rows that the engine has written; none if the write has failed.</summary>
+    /// <summary>Adds the rows that RocksDB has written; none if the write has failed.</summary>
     public void EndWrite(List<Change> written)
     {
         lock (_lock)

@@ -8,9 +8,8 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// The bookkeeping fields of an entry row, called its header. A writer needs these fields to remove the entry's index
-/// rows and to lower the store's counts. (An <see cref="EntryHead"/> is something else: the entry without its value,
-/// for readers.)
+/// The bookkeeping fields of an entry row. A writer needs these fields to remove the entry's index rows and to lower
+/// the store's counts.
 /// </summary>
 /// <param name="Version">The version. Its sequence is in the change index.</param>
 /// <param name="TombstoneTicks">UTC ticks from which a tombstone's retention counts; null for a value.</param>
@@ -18,7 +17,7 @@ namespace Diststore.Storage;
 /// <param name="LiveBytes">The size of key and value in bytes; 0 for a tombstone.</param>
 /// <param name="HasSeparateValue">True if the value has a row of its own.</param>
 /// <param name="Hash">The <see cref="EntryHash"/> of the entry; 0 for a tombstone.</param>
-internal readonly record struct RowHeader(
+internal readonly record struct RowMetadata(
     LogPosition Version,
     long? TombstoneTicks,
     long? ExpiryTicks,
@@ -27,8 +26,8 @@ internal readonly record struct RowHeader(
     long Hash = 0
 );
 
-/// <summary>A parsed entry row: the entry, or only its head if the value has a row of its own.</summary>
-internal readonly record struct EntryOrHead(Entry? Entry, EntryHead? Head);
+/// <summary>A parsed entry row: the entry, or only its header if the value has a row of its own.</summary>
+internal readonly record struct EntryOrHeader(Entry? Entry, EntryHeader? Header);
 
 /// <summary>
 /// The row formats of RocksDB's column families, listed as "family: key of the row → content of the row". A new field
@@ -39,7 +38,7 @@ internal readonly record struct EntryOrHead(Entry? Entry, EntryHead? Head);
 /// a number with two uses. In a tombstone it is the time in UTC ticks from which its retention counts. In any other
 /// entry it is the <see cref="EntryHash"/>.</item>
 /// <item>values, for entries with flag 4: key → version, value</item>
-/// <item>changes: sequence, key → empty; for an internal key, the size of the entry's key and value in bytes</item>
+/// <item>changes: sequence, key → empty; for a system key, the size of the entry's key and value in bytes</item>
 /// <item>tombstones: the tombstone's mark, sequence, key → empty</item>
 /// <item>expiries, for entries that expire and are not tombstones: kind of task or 0, expiry time in ticks,
 /// key → empty</item>
@@ -77,12 +76,12 @@ internal static class RowFormat
         to.Clear().Long(ticks).Long(sequence).Tail(key);
 
     public static RowWriter ExpiryKey(RowWriter to, long ticks, string key) =>
-        to.Clear().Byte((byte)InternalKeys.TaskKindOf(key)).Long(ticks).Tail(key);
+        to.Clear().Byte((byte)SystemKeys.TaskKindOf(key)).Long(ticks).Tail(key);
 
     public static RowWriter PendingKey(RowWriter to, LogPosition last) => to.Clear().Long(last.Sequence);
 
-    /// <summary>Returns true if this is the key of an internal row. Such a key begins with a zero byte.</summary>
-    public static bool IsInternalKey(ReadOnlySpan<byte> key) => key[0] == 0;
+    /// <summary>Returns true for a system key, which begins with a zero byte.</summary>
+    public static bool IsSystemKey(ReadOnlySpan<byte> key) => key[0] == 0;
 
     /// <summary>Returns true if an exception means that a row cannot be read or parsed.</summary>
     public static bool IsDamage(Exception exception) =>
@@ -91,7 +90,6 @@ internal static class RowFormat
     /// <summary>Returns true if the value of an applied entry has a row of its own.</summary>
     public static bool HasSeparateValue(Entry entry) => entry.Value?.Length > MaxInlineBytes;
 
-    /// <summary>Appends an entry row.</summary>
     public static RowWriter AppendEntryRow(RowWriter to, Entry entry, long mark, bool separateValue = false)
     {
         int flags =
@@ -109,7 +107,6 @@ internal static class RowFormat
         return separateValue ? to.Int(entry.Value!.Length) : to.Bytes(entry.Value);
     }
 
-    /// <summary>Builds the row of a separate value.</summary>
     public static RowWriter BuildValueRow(RowWriter to, Entry entry) =>
         to.Clear().Position(entry.Version).Bytes(entry.Value);
 
@@ -126,22 +123,24 @@ internal static class RowFormat
     public static Entry ReadEntry(string key, ReadOnlySpan<byte> row) =>
         Read(key, row).Entry ?? throw new ArgumentOutOfRangeException(nameof(row), "the row lacks its value");
 
-    /// <summary>Parses an entry row. If the value has a row of its own, the result has only the entry's head.</summary>
-    public static EntryOrHead Read(string key, ReadOnlySpan<byte> row)
+    /// <summary>
+    /// Parses an entry row. If the value has a row of its own, the result has only the entry's header.
+    /// </summary>
+    public static EntryOrHeader Read(string key, ReadOnlySpan<byte> row)
     {
         var fields = new Fields(row);
         if (fields.IsValueSeparate)
         {
-            return new EntryOrHead(Entry: null, fields.Head(key));
+            return new EntryOrHeader(Entry: null, fields.Header(key));
         }
 
         byte[]? value = fields.IsTombstone ? null : fields.Value.ToArray();
         var entry = new Entry(key, value, fields.Format, fields.Version, fields.ExpiresAt);
-        return new EntryOrHead(entry, Head: null);
+        return new EntryOrHeader(entry, Header: null);
     }
 
     /// <summary>Parses an entry row into the entry without its value, for listings and conditions.</summary>
-    public static EntryHead ReadEntryWithoutValue(string key, ReadOnlySpan<byte> row) => new Fields(row).Head(key);
+    public static EntryHeader ReadEntryWithoutValue(string key, ReadOnlySpan<byte> row) => new Fields(row).Header(key);
 
     public static bool IsTombstone(ReadOnlySpan<byte> row) => (row[VersionBytes] & TombstoneFlag) != 0;
 
@@ -184,7 +183,7 @@ internal static class RowFormat
     /// <summary>
     /// Parses the fields of an entry row that a writer needs to replace or remove the entry. Copies nothing.
     /// </summary>
-    public static RowHeader ReadRowHeader(int keyLength, ReadOnlySpan<byte> row)
+    public static RowMetadata ReadRowMetadata(int keyLength, ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
         LogPosition version = reader.Position();
@@ -193,16 +192,22 @@ internal static class RowFormat
         long? expiry = (flags & ExpiresFlag) != 0 ? reader.Long() : null;
         if ((flags & TombstoneFlag) != 0)
         {
-            return new RowHeader(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
+            return new RowMetadata(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
         }
 
         reader.TextBytes(); // skips the format
         bool separateValue = (flags & SeparateValueFlag) != 0;
         int valueLength = separateValue ? reader.Int() : reader.Rest.Length;
-        return new RowHeader(version, TombstoneTicks: null, expiry, keyLength + valueLength, separateValue, Hash: mark);
+        return new RowMetadata(
+            version,
+            TombstoneTicks: null,
+            expiry,
+            keyLength + valueLength,
+            separateValue,
+            Hash: mark
+        );
     }
 
-    /// <summary>Builds the row of a pending batch.</summary>
     public static RowWriter BuildPendingRow(RowWriter to, Batch batch)
     {
         to.Clear().Position(batch.Before).Long(batch.OrderedAt.UtcTicks).Int(batch.Entries.Length);
@@ -279,6 +284,6 @@ internal static class RowFormat
 
         public bool IsValueSeparate => (_flags & SeparateValueFlag) != 0;
 
-        public EntryHead Head(string key) => new(key, Version, IsTombstone, ValueBytes, Format, ExpiresAt);
+        public EntryHeader Header(string key) => new(key, Version, IsTombstone, ValueBytes, Format, ExpiresAt);
     }
 }

@@ -7,7 +7,7 @@ namespace Diststore.Storage;
 /// Iterates over rows in key order. RocksDB's iterator stops silently at a damaged block, as if no rows were left. So
 /// this class checks for an error whenever that iterator stops.
 /// </summary>
-internal sealed class RowIterator(Engine engine, Iterator rows) : IDisposable
+internal sealed class RowIterator(RocksDatabase rocksDb, Iterator rows) : IDisposable
 {
     /// <summary>True while the iterator is at a row.</summary>
     /// <exception cref="StoreFailedException">The row is damaged.</exception>
@@ -20,7 +20,7 @@ internal sealed class RowIterator(Engine engine, Iterator rows) : IDisposable
                 return true;
             }
 
-            engine.Check(rows.TakeError(), "scanning");
+            rocksDb.Check(rows.TakeError(), "scanning");
             return false;
         }
     }

@@ -26,9 +26,6 @@ internal sealed class StorageInstruments : IDisposable
     private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(10)); // guarded by _lock
     private long _windowAdvancedAt; // guarded by _lock
 
-    /// <param name="node">The node's name.</param>
-    /// <param name="path">The data directory.</param>
-    /// <param name="time">The clock.</param>
     public StorageInstruments(string node, string path, TimeProvider time)
     {
         _time = time;
@@ -54,7 +51,7 @@ internal sealed class StorageInstruments : IDisposable
         _writtenBytes = _meter.CreateCounter<long>(
             "diststore.storage.written",
             "By",
-            "Keys and rows written, before the engine's own work."
+            "Keys and rows written, before RocksDB's write amplification."
         );
     }
 
@@ -111,7 +108,6 @@ internal sealed class StorageInstruments : IDisposable
         }
     }
 
-    /// <summary>Returns the state of the disk.</summary>
     public DiskStats ReadDiskStats()
     {
         double? fsyncSeconds;

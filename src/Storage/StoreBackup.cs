@@ -7,21 +7,21 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>Writes an open store to a <see cref="BackupFile"/>, and builds a new store from one. Thread-safe.</summary>
-internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThreads threads, string ownClusterId)
+internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, ReadThreads threads, string ownClusterId)
 {
     private const int BackupChunkBytes = 1 << 20; // held in memory at once
 
     public async Task<BackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
     {
-        engine.Enter();
+        rocksDb.Enter();
         try
         {
-            using Snapshot snapshot = engine.Snapshot();
-            using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
+            using Snapshot snapshot = rocksDb.Snapshot();
+            using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
             var chunk = new RowWriter();
-            var options = new EngineReadOptions(snapshot, fillCache: false);
-            StoreState state = await threads.RunAsync(() => WriteHeadAndSeekFirstRow(snapshot, rows, chunk));
+            var options = new RocksDbReadOptions(snapshot, fillCache: false);
+            StoreState state = await threads.RunAsync(() => WriteHeaderAndSeekFirstRow(snapshot, rows, chunk));
             long writtenBytes = 0;
             bool hasMore;
             do
@@ -39,7 +39,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
         }
         finally
         {
-            engine.Exit();
+            rocksDb.Exit();
         }
     }
 
@@ -110,30 +110,30 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
         using DataDirectory directory = DataDirectory.Acquire(options.Path);
         directory.Clear(); // the remains of an earlier attempt
         using var reader = new BackupFile.Reader(file);
-        (string clusterId, StoreState state) = reader.ReadHead();
+        (string clusterId, StoreState state) = reader.ReadHeader();
         using var builder = new StoreBuilder(options, directory);
         while (reader.ReadEntry() is { } dated)
         {
             builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
         }
 
-        // The new store takes the digest from the backup's head, instead of computing a digest from the written
+        // The new store takes the digest from the backup's header, instead of computing a digest from the written
         // entries. So if the backup lacked entries, the next scrub notices that they are missing.
         var storeId = Guid.NewGuid();
-        var history = Guid.NewGuid();
+        var timeline = Guid.NewGuid();
 
         // Random, so that two stores that are restored from the same backup do not use the same epochs.
         int skippedEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
         var clusterIdentity = Guid.NewGuid();
-        StoreState restored = state.Restored(history, skippedEpochs, clusterIdentity);
+        StoreState restored = state.Restored(timeline, skippedEpochs, clusterIdentity);
         state = builder.Finish(storeId, restored);
         return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position);
     }
 
-    private StoreState WriteHeadAndSeekFirstRow(Snapshot snapshot, RowIterator rows, RowWriter chunk)
+    private StoreState WriteHeaderAndSeekFirstRow(Snapshot snapshot, RowIterator rows, RowWriter chunk)
     {
-        var options = new EngineReadOptions(snapshot);
-        byte[]? summary = engine.Get(ColumnFamily.Meta, MetaRows.Summary, options);
+        var options = new RocksDbReadOptions(snapshot);
+        byte[]? summary = rocksDb.Get(ColumnFamily.Meta, MetaRows.Summary, options);
         StoreState state = summary is null ? StoreState.Empty : MetaRows.ReadSummary(summary);
         if (summary is null || !state.IsFullySynced)
         {
@@ -142,18 +142,18 @@ internal sealed class StoreBackup(Engine engine, EntryRows entryRows, ReadThread
             );
         }
 
-        byte[]? epochs = engine.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
+        byte[]? epochs = rocksDb.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
         epochs ??= new RowWriter().Int(0).Written.ToArray(); // the row of an empty epoch history
-        BackupFile.WriteHead(chunk, ownClusterId, summary, epochs);
+        BackupFile.WriteHeader(chunk, ownClusterId, summary, epochs);
         rows.Seek([]);
         return state;
     }
 
     // Appends entries until the chunk is full. Each entry becomes one row that includes the value. Returns true if more
     // entries may follow. After the last entry, appends the end marker and returns false.
-    private bool FillChunk(RowIterator rows, RowWriter chunk, EngineReadOptions options)
+    private bool FillChunk(RowIterator rows, RowWriter chunk, RocksDbReadOptions options)
     {
-        ObjectDisposedException.ThrowIf(engine.IsClosing, typeof(RocksStore));
+        ObjectDisposedException.ThrowIf(rocksDb.IsClosing, typeof(RocksStore));
         var row = new RowWriter();
         while (chunk.Written.Length < BackupChunkBytes)
         {

@@ -17,8 +17,8 @@ internal sealed class StoreBuilder : IDisposable
 
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
-    private readonly Engine _engine;
-    private readonly Dictionary<string, RowHeader?> _reusedHeaders = [];
+    private readonly RocksDatabase _rocksDb;
+    private readonly Dictionary<string, RowMetadata?> _reusedMetadata = [];
     private RowBatch _batch;
 
     // The counts of the batches that were written before _batch. All other members of this state stay empty.
@@ -29,8 +29,8 @@ internal sealed class StoreBuilder : IDisposable
         _options = options;
         _directory = directory;
         RocksDb db = RocksDb.Open(options.Path, options.BlockCacheBytes);
-        _engine = new Engine(db, onFailed: static (_, _) => { });
-        _batch = new RowBatch(_engine, _reusedHeaders);
+        _rocksDb = new RocksDatabase(db, onFailed: static (_, _) => { });
+        _batch = new RowBatch(_rocksDb, _reusedMetadata);
     }
 
     /// <summary>
@@ -53,7 +53,6 @@ internal sealed class StoreBuilder : IDisposable
         }
     }
 
-    /// <summary>Removes a key.</summary>
     public void Remove(string key) => _batch.Remove(key);
 
     /// <summary>Returns the sequence of a key's entry; 0 if there is none.</summary>
@@ -75,15 +74,15 @@ internal sealed class StoreBuilder : IDisposable
 
         MetaRows.WriteAll(new RowWriter(), _batch.PutMeta, _options.ClusterId, id, state);
         _batch.Write();
-        _engine.FsyncWal();
-        _directory.CreateDurableWatermark(_engine.Sequence);
+        _rocksDb.FsyncWal();
+        _directory.CreateDurableWatermark(_rocksDb.Sequence);
         return state;
     }
 
     public void Dispose()
     {
         _batch.Dispose();
-        _engine.Dispose();
+        _rocksDb.Dispose();
     }
 
     private void WriteFullBatch()
@@ -91,6 +90,6 @@ internal sealed class StoreBuilder : IDisposable
         _earlierCounts = CountsSoFar;
         _batch.Write();
         _batch.Dispose();
-        _batch = new RowBatch(_engine, _reusedHeaders);
+        _batch = new RowBatch(_rocksDb, _reusedMetadata);
     }
 }

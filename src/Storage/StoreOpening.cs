@@ -12,8 +12,8 @@ internal sealed record OpenedStore(Guid Id, StoreState State);
 
 /// <summary>
 /// Opens a store in two steps. <see cref="CheckFolder"/> only reads, and checks that the store belongs to this cluster
-/// and is intact. <see cref="Open"/> opens the store for writing. That step changes files, because RocksDB (the engine)
-/// replays the write-ahead log into table files.
+/// and is intact. <see cref="Open"/> opens the store for writing. That step changes files, because RocksDB replays the
+/// write-ahead log into table files.
 /// </summary>
 internal static class StoreOpening
 {
@@ -54,11 +54,11 @@ internal static class StoreOpening
         }
 
         using RocksDb db = OpenDatabase(options, isReadOnly: true);
-        long engineSequence = db.Sequence;
+        long rocksDbSequence = db.Sequence;
         byte[]? identityRow = ReadOrThrow(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
         if (identityRow is null)
         {
-            if (engineSequence == 0 && mayBeNew)
+            if (rocksDbSequence == 0 && mayBeNew)
             {
                 return true; // the creation of the store was interrupted before the first write
             }
@@ -85,12 +85,12 @@ internal static class StoreOpening
             );
         }
 
-        if (engineSequence < requiredSequence)
+        if (rocksDbSequence < requiredSequence)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
                 $"the log in the data directory {path} was cut off or is damaged: "
-                    + $"only {engineSequence} of its {requiredSequence} records can be read"
+                    + $"only {rocksDbSequence} of its {requiredSequence} records can be read"
             );
         }
 
@@ -137,7 +137,7 @@ internal static class StoreOpening
         Guid id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
         StoreState state = MetaRows.Read(db);
         ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
-        using Iterator rows = db.Scan(ColumnFamily.Pending, new EngineReadOptions());
+        using Iterator rows = db.Scan(ColumnFamily.Pending, new RocksDbReadOptions());
         for (rows.Seek([]); rows.IsValid; rows.Next())
         {
             pending.Add(RowFormat.ReadBatch(rows.Row));

@@ -135,8 +135,8 @@ internal static class StoreRepair
                     cancellationToken.ThrowIfCancellationRequested();
                     foreach (KeyVersion version in page)
                     {
-                        bool isInOwnHistory = damaged.State.Epochs.Contains(version.Version, damaged.State.Applied);
-                        if (isInOwnHistory)
+                        bool isInOwnTimeline = damaged.State.Epochs.Contains(version.Version, damaged.State.Applied);
+                        if (isInOwnTimeline)
                         {
                             await EnsureVersionAsync(version);
                         }

@@ -8,12 +8,12 @@ using Diststore.Storage.Bindings;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads ranges of rows from RocksDB (the engine), one page or step a call. <see cref="IStore"/> describes the results.
-/// The caller must keep the engine open with <see cref="Engine.Enter"/>. Thread-safe.
+/// Reads ranges of rows from RocksDB, one page or step a call. <see cref="IStore"/> describes the results. The caller
+/// must keep the database open with <see cref="RocksDatabase.Enter"/>. Thread-safe.
 /// </summary>
-internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnapshots<Snapshot> snapshots)
+internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, ScanSnapshots<Snapshot> snapshots)
 {
-    // The most bytes that ScanLocalOnly and ScanHeads read for one page. A limit on the number of rows is not enough,
+    // The most bytes that ScanLocalOnly and ScanHeaders read for one page. A limit on the number of rows is not enough,
     // because the row of a local-only entry includes the value, however long.
     private const int MaxScanBytes = 4 << 20;
 
@@ -33,7 +33,7 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         byte[]? lastAllowedKey = through is null ? null : RowFormat.EncodeKey(through);
         long pageBytes = 0;
         long readBytes = 0;
-        using RowIterator rows = engine.Scan(ColumnFamily.Local);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Local);
         for (SeekPast(rows, after); rows.IsValid; rows.Next())
         {
             if (lastAllowedKey is not null && rows.Key.SequenceCompareTo(lastAllowedKey) > 0)
@@ -59,10 +59,10 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
         long pageBytes = 0;
         bool hasMore = false;
-        using Snapshot snapshot = engine.Snapshot();
-        StoreState state = engine.StateOf(snapshot); // consistent with the page
-        EngineReadOptions options = ScanOptions(snapshot);
-        using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
+        using Snapshot snapshot = rocksDb.Snapshot();
+        StoreState state = rocksDb.StateOf(snapshot); // consistent with the page
+        RocksDbReadOptions options = ScanOptions(snapshot);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
         for (SeekPast(rows, scan.After); rows.IsValid; rows.Next())
         {
             if (!scan.Tombstones && RowFormat.IsTombstone(rows.Row))
@@ -85,21 +85,21 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         return new KeyPage(entries.DrainToImmutable(), hasMore, state.Applied, state.CompactedThrough);
     }
 
-    public HeadPage ScanHeads(HeadScan scan)
+    public HeaderPage ScanHeaders(HeaderScan scan)
     {
         if (scan.Snapshot is { } snapshotId)
         {
-            // All pages of this listing share one snapshot. Read calls engine.Snapshot to create it.
-            return snapshots.Read(snapshotId, engine.Snapshot, shared => ScanHeads(scan, shared));
+            // All pages of this listing share one snapshot. Read calls rocksDb.Snapshot to create it.
+            return snapshots.Read(snapshotId, rocksDb.Snapshot, shared => ScanHeaders(scan, shared));
         }
 
-        using Snapshot snapshot = engine.Snapshot();
-        return ScanHeads(scan, snapshot);
+        using Snapshot snapshot = rocksDb.Snapshot();
+        return ScanHeaders(scan, snapshot);
     }
 
-    public HeadPage ScanHeads(HeadScan scan, Snapshot snapshot)
+    public HeaderPage ScanHeaders(HeaderScan scan, Snapshot snapshot)
     {
-        ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
+        ImmutableArray<EntryHeader>.Builder headers = ImmutableArray.CreateBuilder<EntryHeader>();
         byte[] prefix = RowFormat.EncodeKey(scan.Prefix);
         byte[] firstKey = RowFormat.EncodeKey(scan.First);
         string? lastKey = null;
@@ -107,13 +107,13 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         long readBytes = 0;
         int scannedRows = 0;
         List<string> tombstones = []; // the keys that were read since the last live one
-        StoreState state = engine.StateOf(snapshot);
-        using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot);
+        StoreState state = rocksDb.StateOf(snapshot);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
         SeekPast(rows, scan.After, firstKey);
         while (rows.IsValid && rows.Key.StartsWith(prefix))
         {
-            bool isPageFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
-            if (isPageFull || scannedRows >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
+            bool isPageFull = headers.Count >= scan.MaxKeys || (headers.Count > 0 && pageBytes >= scan.MaxBytes);
+            if (isPageFull || scannedRows >= HeaderScan.MaxRows || readBytes >= MaxScanBytes)
             {
                 return EndPage(next: lastKey);
             }
@@ -129,11 +129,11 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
             }
 
             EndRange(tombstones, snapshot);
-            EntryHead head = RowFormat.ReadEntryWithoutValue(lastKey, rows.Row);
-            if (scan.NotExpiredAt is not { } now || !head.HasExpired(now))
+            EntryHeader header = RowFormat.ReadEntryWithoutValue(lastKey, rows.Row);
+            if (scan.NotExpiredAt is not { } now || !header.HasExpired(now))
             {
-                heads.Add(head);
-                pageBytes += head.SizeBytes;
+                headers.Add(header);
+                pageBytes += header.SizeBytes;
             }
 
             rows.Next();
@@ -141,17 +141,17 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
 
         return EndPage(next: null);
 
-        HeadPage EndPage(string? next)
+        HeaderPage EndPage(string? next)
         {
             EndRange(tombstones, snapshot);
-            return new HeadPage(heads.DrainToImmutable(), next, state.Applied, scannedRows);
+            return new HeaderPage(headers.DrainToImmutable(), next, state.Applied, scannedRows);
         }
     }
 
     // Moves behind the current tombstone, or to the end of its known range.
     private void SkipTombstones(RowIterator rows, string key, Snapshot snapshot)
     {
-        if (engine.TombstoneRanges.FindEnd(key, snapshot.Sequence) is { } end)
+        if (rocksDb.TombstoneRanges.FindEnd(key, snapshot.Sequence) is { } end)
         {
             rows.Seek(RowFormat.EncodeKey(end));
         }
@@ -166,8 +166,8 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
     {
         if (tombstones.Count >= MinTombstonesInRange)
         {
-            string end = engine.TombstoneRanges.FindEnd(tombstones[^1], snapshot.Sequence) ?? tombstones[^1];
-            engine.TombstoneRanges.Add(tombstones[0], end, snapshot.Sequence);
+            string end = rocksDb.TombstoneRanges.FindEnd(tombstones[^1], snapshot.Sequence) ?? tombstones[^1];
+            rocksDb.TombstoneRanges.Add(tombstones[0], end, snapshot.Sequence);
         }
 
         tombstones.Clear();
@@ -178,14 +178,14 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         ImmutableArray<Entry>.Builder entries = ImmutableArray.CreateBuilder<Entry>();
         long pageBytes = 0;
         bool hasMore = false;
-        using Snapshot snapshot = engine.Snapshot();
-        StoreState state = engine.StateOf(snapshot);
-        EngineReadOptions options = ScanOptions(snapshot);
+        using Snapshot snapshot = rocksDb.Snapshot();
+        StoreState state = rocksDb.StateOf(snapshot);
+        RocksDbReadOptions options = ScanOptions(snapshot);
         EpochHistory epochs = EpochsOf(options);
 
         // Rows above the applied position are left out, because they belong to a learner's unfinished sync.
         long appliedSequence = state.Applied.Sequence;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, snapshot);
         for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
         {
             var indexKey = new RowReader(rows.Key);
@@ -206,9 +206,9 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
             Entry? entry = entryRows.Read(key, indexKey.Rest, options);
             if (entry is null)
             {
-                throw engine.Fail(
+                throw rocksDb.Fail(
                     "reading changes",
-                    $"the change index names '{InternalKeys.NameOf(key)}', which has no entry",
+                    $"the change index names '{SystemKeys.NameOf(key)}', which has no entry",
                     isDamage: true
                 );
             }
@@ -235,11 +235,11 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         ImmutableArray<IndexedChange>.Builder found = ImmutableArray.CreateBuilder<IndexedChange>();
         long pageBytes = 0;
         bool hasMore = false;
-        using Snapshot snapshot = engine.Snapshot();
-        StoreState state = engine.StateOf(snapshot);
+        using Snapshot snapshot = rocksDb.Snapshot();
+        StoreState state = rocksDb.StateOf(snapshot);
         EpochHistory epochs = EpochsOf(ScanOptions(snapshot));
         long appliedSequence = state.Applied.Sequence;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, snapshot);
         for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
         {
             var indexKey = new RowReader(rows.Key);
@@ -270,20 +270,20 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         );
     }
 
-    public unsafe List<EntryHead> ReadExpired(DateTimeOffset now, int limit, TaskKind kind)
+    public unsafe List<EntryHeader> ReadExpired(DateTimeOffset now, int limit, TaskKind kind)
     {
         lock (_expiryScanLock)
         {
-            var heads = new List<EntryHead>();
+            var headers = new List<EntryHeader>();
             long firstRowTicks = long.MaxValue;
-            ExpiryScanWatermark expiryWatermark = engine.ExpiryWatermarks[(int)kind];
+            ExpiryScanWatermark expiryWatermark = rocksDb.ExpiryWatermarks[(int)kind];
             long startTicks = expiryWatermark.BeginScan();
-            using Snapshot snapshot = engine.Snapshot();
-            EngineReadOptions options = ScanOptions(snapshot);
+            using Snapshot snapshot = rocksDb.Snapshot();
+            RocksDbReadOptions options = ScanOptions(snapshot);
             byte nextKind = (byte)(kind + 1);
-            using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, end: &nextKind);
+            using RowIterator rows = rocksDb.Scan(ColumnFamily.Expiries, snapshot, end: &nextKind);
             RowWriter start = new RowWriter().Byte((byte)kind).Long(Math.Max(startTicks, 0));
-            for (rows.Seek(start.Written); heads.Count < limit && rows.IsValid; rows.Next())
+            for (rows.Seek(start.Written); headers.Count < limit && rows.IsValid; rows.Next())
             {
                 var indexKey = new RowReader(rows.Key[1..]);
                 long expiryTicks = indexKey.Long();
@@ -294,26 +294,26 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
                 }
 
                 string key = RowFormat.DecodeText(indexKey.Rest);
-                EntryHead? head = engine.Get(
+                EntryHeader? header = rocksDb.Get(
                     ColumnFamily.Entries,
                     indexKey.Rest,
                     row => RowFormat.ReadEntryWithoutValue(key, row),
                     options
                 );
-                if (head is null)
+                if (header is null)
                 {
-                    throw engine.Fail(
+                    throw rocksDb.Fail(
                         "reading what expired",
-                        $"the expiry index names '{InternalKeys.NameOf(key)}', which has no entry",
+                        $"the expiry index names '{SystemKeys.NameOf(key)}', which has no entry",
                         isDamage: true
                     );
                 }
 
-                heads.Add(head);
+                headers.Add(header);
             }
 
             expiryWatermark.Raise(firstRowTicks);
-            return heads;
+            return headers;
         }
     }
 
@@ -328,7 +328,7 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
     {
         var found = new List<AgedTombstone>();
         int scannedRows = 0;
-        using RowIterator rows = engine.Scan(ColumnFamily.Tombstones);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Tombstones);
         for (rows.Seek(from ?? []); rows.IsValid; rows.Next())
         {
             if (found.Count >= MaxFoundRowsPerStep || scannedRows >= MaxScannedRowsPerStep)
@@ -361,7 +361,7 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         var found = new List<ExpiredIdempotencyRow>();
         int scannedRows = 0;
         long lastScannedSequence = purge.After;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes);
         for (SeekNumber(rows, purge.After + 1); rows.IsValid; rows.Next())
         {
             var indexKey = new RowReader(rows.Key);
@@ -381,7 +381,7 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
 
             scannedRows++;
             lastScannedSequence = sequence;
-            if (!RowFormat.IsInternalKey(indexKey.Rest))
+            if (!RowFormat.IsSystemKey(indexKey.Rest))
             {
                 continue;
             }
@@ -413,7 +413,7 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
         }
     }
 
-    private static EngineReadOptions ScanOptions(Snapshot snapshot) => new(snapshot, fillCache: false);
+    private static RocksDbReadOptions ScanOptions(Snapshot snapshot) => new(snapshot, fillCache: false);
 
     private static void SeekFirstChangeAfter(RowIterator rows, long since) =>
         SeekNumber(rows, since < 0 ? 0 : since + 1);
@@ -421,6 +421,6 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ScanSnaps
     // Seeks in an index whose keys begin with a sequence.
     private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);
 
-    private EpochHistory EpochsOf(EngineReadOptions options) =>
-        engine.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;
+    private EpochHistory EpochsOf(RocksDbReadOptions options) =>
+        rocksDb.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;
 }

@@ -22,7 +22,7 @@ internal sealed class StoreScrub : IDisposable
         .. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values),
     ];
 
-    private readonly Engine _engine;
+    private readonly RocksDatabase _rocksDb;
     private readonly Snapshot _snapshot;
     private readonly StoreState _state;
     private int _familyIndex; // index in Families
@@ -30,11 +30,11 @@ internal sealed class StoreScrub : IDisposable
     private long _computedDigest;
     private string? _firstCorruptKey; // the first key whose content does not match its stored hash
 
-    public StoreScrub(Engine engine)
+    public StoreScrub(RocksDatabase rocksDb)
     {
-        _engine = engine;
-        _snapshot = engine.Snapshot();
-        _state = engine.StateOf(_snapshot);
+        _rocksDb = rocksDb;
+        _snapshot = rocksDb.Snapshot();
+        _state = rocksDb.StateOf(_snapshot);
     }
 
     /// <summary>Reads the next rows. Returns <see langword="null"/> while more are left.</summary>
@@ -46,9 +46,9 @@ internal sealed class StoreScrub : IDisposable
         while (_familyIndex < Families.Length)
         {
             ColumnFamily family = Families[_familyIndex];
-            using RowIterator rows = _engine.Scan(family, _snapshot);
+            using RowIterator rows = _rocksDb.Scan(family, _snapshot);
             using RowIterator? values =
-                family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot) : null;
+                family == ColumnFamily.Entries ? _rocksDb.Scan(ColumnFamily.Values, _snapshot) : null;
             bool holdsEntries = family is ColumnFamily.Entries or ColumnFamily.Local;
             bool hasSeekedValues = false;
             for (rows.Seek(_nextKey); rows.IsValid; rows.Next())
@@ -96,8 +96,8 @@ internal sealed class StoreScrub : IDisposable
             _firstCorruptKey ??= RowFormat.DecodeText(key);
         }
 
-        // Most keys are not internal, and need not be decoded. The digest does not cover local-only entries.
-        bool isInDigest = !RowFormat.IsInternalKey(key) || InternalKeys.IsInDigest(RowFormat.DecodeText(key));
+        // Most keys are user keys, and need not be decoded. The digest does not cover local-only entries.
+        bool isInDigest = !RowFormat.IsSystemKey(key) || SystemKeys.IsInDigest(RowFormat.DecodeText(key));
         if (family == ColumnFamily.Entries && isInDigest)
         {
             _computedDigest += hash;
@@ -108,7 +108,7 @@ internal sealed class StoreScrub : IDisposable
     {
         if (_firstCorruptKey is not null)
         {
-            return $"the entry of key '{InternalKeys.NameOf(_firstCorruptKey)}' is not the one that was written";
+            return $"the entry of key '{SystemKeys.NameOf(_firstCorruptKey)}' is not the one that was written";
         }
 
         return _computedDigest != _state.Digest ? "entries are missing, or earlier versions replace them" : null;
@@ -140,7 +140,7 @@ internal sealed class StoreScrub : IDisposable
             return value;
         }
 
-        string name = InternalKeys.NameOf(RowFormat.DecodeText(key));
-        throw _engine.Fail("scrubbing", $"the value of key '{name}' is missing", isDamage: true);
+        string name = SystemKeys.NameOf(RowFormat.DecodeText(key));
+        throw _rocksDb.Fail("scrubbing", $"the value of key '{name}' is missing", isDamage: true);
     }
 }

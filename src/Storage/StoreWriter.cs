@@ -12,13 +12,13 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// Implements the write operations of <see cref="IStore"/>. Each operation writes one atomic <see cref="RowBatch"/> to
-/// RocksDB (the engine), by the rules of <see cref="StoreState"/>. When an operation returns, its rows are visible but
-/// not fsynced. <see cref="GroupCommitter"/> runs the operations and then fsyncs the rows. The committer needs a return
-/// value, so an operation without a result always returns true. A "sync" here is always a learner's transfer of the
-/// primary's data. Writer thread only.
+/// RocksDB, by the rules of <see cref="StoreState"/>. When an operation returns, its rows are visible but not fsynced.
+/// <see cref="GroupCommitter"/> runs the operations and then fsyncs the rows. The committer needs a return value, so an
+/// operation without a result always returns true. A "sync" here is always a learner's transfer of the primary's data.
+/// Writer thread only.
 /// </summary>
 internal sealed class StoreWriter(
-    Engine engine,
+    RocksDatabase rocksDb,
     EntryCache cache,
     DataDirectory directory,
     StorageInstruments instruments,
@@ -32,7 +32,7 @@ internal sealed class StoreWriter(
 
     private readonly Guid _storeId = opened.Id;
     private readonly RowWriter _rowBuffer = new();
-    private readonly Dictionary<string, RowHeader?> _reusedHeaders = [];
+    private readonly Dictionary<string, RowMetadata?> _reusedMetadata = [];
     private volatile StoreState _state = opened.State;
     private long _manifestLengthAtFullMetaWrite = -1; // see WriteMeta
     private RangeCleanup? _cleanup; // set while one page of a full sync takes several calls of WritePage
@@ -147,17 +147,17 @@ internal sealed class StoreWriter(
     private long? LocalBytesOf(string key)
     {
         byte[] encodedKey = RowFormat.EncodeKey(key);
-        return engine.Get<long?>(ColumnFamily.Local, encodedKey, row =>
-            RowFormat.ReadRowHeader(encodedKey.Length, row).LiveBytes
+        return rocksDb.Get<long?>(ColumnFamily.Local, encodedKey, row =>
+            RowFormat.ReadRowMetadata(encodedKey.Length, row).LiveBytes
         );
     }
 
-    private RowBatch NewRowBatch() => new(engine, _reusedHeaders);
+    private RowBatch NewRowBatch() => new(rocksDb, _reusedMetadata);
 
     // Returns the version of the entry with the highest sequence.
     private LogPosition ReadHighestVersion()
     {
-        using RowIterator changes = engine.Scan(ColumnFamily.Changes);
+        using RowIterator changes = rocksDb.Scan(ColumnFamily.Changes);
         changes.SeekToLast();
         if (!changes.IsValid)
         {
@@ -167,19 +167,19 @@ internal sealed class StoreWriter(
         // In the change index, the entry's key follows its sequence.
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
         int keyLength = key.Length;
-        RowHeader? header = engine.Get<RowHeader?>(ColumnFamily.Entries, key, row =>
-            RowFormat.ReadRowHeader(keyLength, row)
+        RowMetadata? metadata = rocksDb.Get<RowMetadata?>(ColumnFamily.Entries, key, row =>
+            RowFormat.ReadRowMetadata(keyLength, row)
         );
-        if (header is null)
+        if (metadata is null)
         {
-            throw engine.Fail(
+            throw rocksDb.Fail(
                 "reading",
                 $"the change index names '{Encoding.UTF8.GetString(key)}', which has no entry",
                 isDamage: true
             );
         }
 
-        return header.Value.Version;
+        return metadata.Value.Version;
     }
 
     // Writes the rows together with the state `next`. The counts in `next` are ignored: the new counts are those of
@@ -214,14 +214,14 @@ internal sealed class StoreWriter(
         }
 
         _state = next;
-        directory.RecordWritten(engine.Sequence);
+        directory.RecordWritten(rocksDb.Sequence);
         instruments.OnBatchWritten(rows.Bytes);
     }
 
-    // Usually writes only the meta rows that change. Writes all meta rows again whenever the engine has written new
-    // table files, which a longer manifest shows. Without this repetition, one table file would have the only copy of
-    // the store's id and epoch history. No other node can supply these rows, so a repair would fail if that table file
-    // is damaged.
+    // Usually writes only the meta rows that change. Writes all meta rows again whenever RocksDB has written new table
+    // files, which a longer manifest shows. Without this repetition, one table file would have the only copy of the
+    // store's id and epoch history. No other node can supply these rows, so a repair would fail if that table file is
+    // damaged.
     private void WriteMeta(RowBatch rows, StoreState old, StoreState next)
     {
         if (_manifestLengthAtFullMetaWrite == directory.ManifestLength)
@@ -241,9 +241,9 @@ internal sealed class StoreWriter(
     /// </summary>
     public long StartedLearnerSyncs => Volatile.Read(ref _startedSyncs);
 
-    public bool StartSync(long epoch, SyncKind kind, Guid history)
+    public bool StartSync(long epoch, SyncKind kind, Guid timeline)
     {
-        if (State.StartSync(epoch, kind, history) is not { } started)
+        if (State.StartSync(epoch, kind, timeline) is not { } started)
         {
             return false;
         }
@@ -288,7 +288,7 @@ internal sealed class StoreWriter(
             }
         }
 
-        Dictionary<string, RowHeader> existing = _cleanup.Existing;
+        Dictionary<string, RowMetadata> existing = _cleanup.Existing;
         _cleanup = null;
         DateTimeOffset now = options.TimeProvider.GetUtcNow();
         foreach (Entry entry in page.Entries)
@@ -300,11 +300,11 @@ internal sealed class StoreWriter(
         return PageOutcome.Written;
     }
 
-    private static ExistingRow ExistingRowOf(string key, string? after, Dictionary<string, RowHeader> existing)
+    private static ExistingRow ExistingRowOf(string key, string? after, Dictionary<string, RowMetadata> existing)
     {
-        if (existing.TryGetValue(key, out RowHeader header))
+        if (existing.TryGetValue(key, out RowMetadata metadata))
         {
-            return ExistingRow.Entry(header);
+            return ExistingRow.Entry(metadata);
         }
 
         // RemoveKeysNotInPage has seen all rows in the page's range of keys. So a key in that range has no row if
@@ -351,8 +351,8 @@ internal sealed class StoreWriter(
             if (HasRow(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_rowBuffer, ticks, sequence, key)))
             {
                 // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
-                var header = new RowHeader(new LogPosition(0, sequence), ticks, ExpiryTicks: null, LiveBytes: 0);
-                rows.Remove(key, ExistingRow.Entry(header));
+                var metadata = new RowMetadata(new LogPosition(0, sequence), ticks, ExpiryTicks: null, LiveBytes: 0);
+                rows.Remove(key, ExistingRow.Entry(metadata));
                 compactedThrough = Math.Max(compactedThrough, sequence);
             }
         }
@@ -391,12 +391,12 @@ internal sealed class StoreWriter(
         return true;
     }
 
-    private bool HasRow(ColumnFamily family, RowWriter key) => engine.Get(family, key.Written, static _ => true);
+    private bool HasRow(ColumnFamily family, RowWriter key) => rocksDb.Get(family, key.Written, static _ => true);
 
     // Scans the store's entries in the page's range of keys. Removes each entry whose key is not in the page. Collects
-    // the headers of the remaining entries, so that WritePage need not read those rows again. Returns false if the scan
-    // stops at MaxRemovedEntries or MaxScannedRows; the next call continues at cleanup.ResumeKey. Splitting a page into
-    // several writes is safe, because a store serves no reads during a full sync, and the same page can be written
+    // the metadata of the remaining entries, so that WritePage need not read those rows again. Returns false if the
+    // scan stops at MaxRemovedEntries or MaxScannedRows; the next call continues at cleanup.ResumeKey. Splitting a page
+    // into several writes is safe, because a store serves no reads during a full sync, and the same page can be written
     // again after a crash.
     private bool RemoveKeysNotInPage(RowBatch rows, string? after, RangeCleanup cleanup)
     {
@@ -413,7 +413,7 @@ internal sealed class StoreWriter(
         int scanned = 0;
         int removed = 0;
         byte[]? startKey = cleanup.ResumeKey ?? afterKey;
-        using RowIterator entryRows = engine.Scan(ColumnFamily.Entries);
+        using RowIterator entryRows = rocksDb.Scan(ColumnFamily.Entries);
         for (entryRows.Seek(startKey ?? []); entryRows.IsValid; entryRows.Next())
         {
             if (lastKey is not null && entryRows.Key.SequenceCompareTo(lastKey) > 0)
@@ -434,14 +434,14 @@ internal sealed class StoreWriter(
 
             scanned++;
             string key = RowFormat.DecodeText(entryRows.Key);
-            RowHeader header = RowFormat.ReadRowHeader(entryRows.Key.Length, entryRows.Row);
+            RowMetadata metadata = RowFormat.ReadRowMetadata(entryRows.Key.Length, entryRows.Row);
             if (cleanup.PageKeys.Contains(key))
             {
-                cleanup.Existing[key] = header;
+                cleanup.Existing[key] = metadata;
             }
             else
             {
-                rows.Remove(key, ExistingRow.Entry(header));
+                rows.Remove(key, ExistingRow.Entry(metadata));
                 removed++;
             }
         }
@@ -458,8 +458,8 @@ internal sealed class StoreWriter(
 
         public HashSet<string> PageKeys => _pageKeys ??= page.Entries.Select(static entry => entry.Key).ToHashSet();
 
-        /// <summary>The headers of the store's present entries whose keys the page also has.</summary>
-        public Dictionary<string, RowHeader> Existing { get; } = [];
+        /// <summary>The metadata of the store's present entries whose keys the page also has.</summary>
+        public Dictionary<string, RowMetadata> Existing { get; } = [];
 
         /// <summary>The key to continue with.</summary>
         public byte[]? ResumeKey { get; set; }
@@ -469,19 +469,18 @@ internal sealed class StoreWriter(
 /// <summary>The change index row of an expired idempotency record.</summary>
 /// <param name="Sequence">The sequence of the record.</param>
 /// <param name="Key">The key of the record.</param>
-/// <param name="Row">The header of the record's own row, as far as the index row shows that header.</param>
+/// <param name="Row">The metadata of the record's own row, as far as the index row shows it.</param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key, ExistingRow Row)
 {
-    /// <summary>Parses a row of the change index.</summary>
     public static ExpiredIdempotencyRow Read(long sequence, string key, ReadOnlySpan<byte> row)
     {
         int liveBytes = new RowReader(row).Int();
-        bool hasSeparateValue = liveBytes - key.Length > RowFormat.MaxInlineBytes; // internal keys are ASCII
+        bool hasSeparateValue = liveBytes - key.Length > RowFormat.MaxInlineBytes; // system keys are ASCII
         // The epoch 0 is a placeholder: the index has no epoch, and a removal needs only the sequence.
         var version = new LogPosition(0, sequence);
-        var header = new RowHeader(version, TombstoneTicks: null, ExpiryTicks: null, liveBytes, hasSeparateValue);
-        return new ExpiredIdempotencyRow(sequence, key, ExistingRow.Entry(header));
+        var metadata = new RowMetadata(version, TombstoneTicks: null, ExpiryTicks: null, liveBytes, hasSeparateValue);
+        return new ExpiredIdempotencyRow(sequence, key, ExistingRow.Entry(metadata));
     }
 }
 

@@ -12,10 +12,10 @@ public sealed class PositionTests
     {
         var time = new TestTime();
         Script script = new Script()
-            .Refuses(409, "outdated-position", (Header, "a"))
+            .Refuses(409, "position-expired", (Header, "a"))
             .Answers(204, "", (Header, "b"))
             .Answers(204, "", (Header, "c"))
-            .Refuses(409, "outdated-position", (Header, "d"))
+            .Refuses(409, "position-expired", (Header, "d"))
             .Answers(204);
         using DiststoreClient client = script.Client(options => options.TimeProvider = time);
 
@@ -28,12 +28,12 @@ public sealed class PositionTests
     }
 
     [Fact]
-    public async Task After_a_lost_attempt_the_position_stays_and_an_outdated_write_is_unknown()
+    public async Task After_a_lost_attempt_the_position_stays_and_if_it_expires_the_write_is_unknown()
     {
         Script script = new Script()
-            .Refuses(409, "outdated-position", (Header, "a"))
+            .Refuses(409, "position-expired", (Header, "a"))
             .Loses()
-            .Refuses(409, "outdated-position", (Header, "b"));
+            .Refuses(409, "position-expired", (Header, "b"));
         using DiststoreClient client = script.Client();
 
         await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.IncrementAsync("n"));
@@ -45,7 +45,7 @@ public sealed class PositionTests
     [Fact]
     public async Task A_lost_attempt_without_a_position_does_not_keep_the_write_from_taking_one()
     {
-        Script script = new Script().Loses().Refuses(409, "outdated-position", (Header, "a")).Answers(204);
+        Script script = new Script().Loses().Refuses(409, "position-expired", (Header, "a")).Answers(204);
         using DiststoreClient client = script.Client();
 
         Assert.Equal(WriteStatus.Replaced, (await client.PutAsync("k", "1")).Status);

@@ -80,7 +80,7 @@ public sealed partial class RetryTests
     }
 
     [Fact]
-    public async Task A_refusal_of_the_token_does_not_tell_what_became_of_an_earlier_attempt()
+    public async Task A_refused_access_token_does_not_tell_what_became_of_an_earlier_attempt()
     {
         using DiststoreClient client = new Script().Loses().Refuses(401, "unauthorized").Client();
 
@@ -302,7 +302,7 @@ public sealed partial class RetryTests
     }
 
     [Fact]
-    public async Task All_attempts_of_a_call_have_the_same_token()
+    public async Task All_attempts_of_a_call_have_the_same_access_token()
     {
         int given = 0;
         Script script = new Script().Loses().Answers(204).Answers(204);

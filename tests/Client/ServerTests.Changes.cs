@@ -44,13 +44,18 @@ public sealed partial class ServerTests
     public async Task A_read_after_a_change_is_not_older_than_the_change()
     {
         await _client.PutAsync("k", "old");
-        Entry copy = _server.Store.Replicated["k"];
+        Entry cached = _server.Store.Replicated["k"];
         long? sequence = (await _client.PutAsync("k", "new")).Sequence;
         Change change = await _client.WatchAsync(new WatchOptions { Key = "k", IncludeValues = false }).FirstAsync();
 
-        // Like a node whose copy is complete through the first write.
+        // Like a node whose cached entry is complete through the first write.
         _server.Store.Shown = result =>
-            _server.Store.AskedRead!.Value.MinSequence > copy.Version.Sequence ? result : result with { Entry = copy };
+            _server.Store.AskedRead!.Value.MinSequence > cached.Version.Sequence
+                ? result
+                : result with
+                {
+                    Entry = cached,
+                };
         Assert.Equal("old", (await _client.GetAsync("k"))!.GetText());
         DiststoreEntry entry = (await _client.GetAsync("k", new ReadOptions { MinSequence = change.Sequence }))!;
 
@@ -71,8 +76,8 @@ public sealed partial class ServerTests
             await FollowAsync(new WatchOptions { Key = "a" }, 4)
         );
         Assert.Equal(["Reset  ", "Ready  ", "Put aa 4"], await FollowAsync(new WatchOptions { Key = "aa" }, 3));
-        var heads = new WatchOptions { Prefix = "a", IncludeValues = false };
-        Assert.Equal(["Reset  ", "Put a ", "Put aa ", "Put ab ", "Ready  ", "Put a "], await FollowAsync(heads, 6));
+        var headers = new WatchOptions { Prefix = "a", IncludeValues = false };
+        Assert.Equal(["Reset  ", "Put a ", "Put aa ", "Put ab ", "Ready  ", "Put a "], await FollowAsync(headers, 6));
         await Assert.ThrowsAsync<ArgumentException>(async () =>
             await _client.FollowAsync(new WatchOptions { Key = "a", Prefix = "a" }).FirstAsync()
         );

@@ -404,10 +404,7 @@ public sealed partial class ServerTests : IAsyncLifetime
             (state.WritesRefused, state.WritesRefusedBecause, state.IsRegistryReachable, state.NoFailoverBecause)
         );
         MastersState masters = state.Masters!;
-        Assert.Equal(
-            (0L, 3L, "n1", null, false),
-            (masters.Number, masters.Epoch, masters.Primary, masters.Secondary, masters.IsWritable)
-        );
+        Assert.Equal((3L, "n1", null, false), (masters.Epoch, masters.Primary, masters.Secondary, masters.IsWritable));
         Assert.Equal(new MissingNode("n2", DateTimeOffset.UnixEpoch), Assert.Single(masters.Missing));
         Assert.Equal(
             ("n1", "primary", true),
@@ -437,7 +434,7 @@ public sealed partial class ServerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_token_is_required_and_can_change()
+    public async Task An_access_token_is_required_and_can_change()
     {
         var tokens = new Queue<string>(["wrong", "secret"]);
         using DiststoreClient client = Client(options =>

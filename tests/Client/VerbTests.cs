@@ -59,7 +59,7 @@ public sealed class VerbTests
     [Fact]
     public async Task Unknown_members_are_ignored_and_optional_ones_may_be_missing()
     {
-        const string Body = """{"masters":{"number":0,"epoch":3,"primary":"a","new":1},"nodes":[],"new":{}}""";
+        const string Body = """{"masters":{"epoch":3,"primary":"a","new":1},"nodes":[],"new":{}}""";
         using DiststoreClient client = new Script().Answers(200, Body).Client();
         ClusterState state = await client.Cluster.GetAsync();
         Assert.Equal("a", state.Masters!.Primary);

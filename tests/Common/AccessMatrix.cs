@@ -3,8 +3,8 @@ using System.Text;
 
 namespace Diststore.Tests.Common;
 
-/// <summary>A bearer token of the matrix.</summary>
-/// <param name="Text">The token; null for requests without one.</param>
+/// <summary>An access token of the matrix.</summary>
+/// <param name="Text">The access token; null for requests without one.</param>
 /// <param name="Role">Its role; null if the server does not know it.</param>
 /// <param name="HasPrefix">Whether it is only for keys that begin with <see cref="AccessMatrix.Prefix"/>.</param>
 internal sealed record AccessToken(string? Text, string? Role, bool HasPrefix = false)
@@ -15,12 +15,12 @@ internal sealed record AccessToken(string? Text, string? Role, bool HasPrefix = 
 
 /// <summary>A request of the matrix.</summary>
 /// <param name="Route">The method and the path of the route.</param>
-/// <param name="Role">The lowest role that the route needs; null if it needs no token.</param>
+/// <param name="Role">The lowest role that the route needs; null if it needs no access token.</param>
 /// <param name="Target">The request target. <c>{k}</c> stands for a key, here and in the body.</param>
 /// <param name="Body">The request body.</param>
 /// <param name="Headers">The request headers.</param>
-/// <param name="Shows">A part of the successful response to a token with a prefix.</param>
-/// <param name="TakesPrefixes">Whether tokens with a prefix can use the route.</param>
+/// <param name="Shows">A part of the successful response to an access token with a prefix.</param>
+/// <param name="TakesPrefixes">Whether access tokens with a prefix can use the route.</param>
 internal sealed record AccessCase(
     string Route,
     string? Role,
@@ -42,7 +42,7 @@ internal sealed record AccessCase(
 /// </summary>
 internal static class AccessMatrix
 {
-    /// <summary>The prefix of the tokens that have one.</summary>
+    /// <summary>The prefix of the access tokens that have one.</summary>
     public const string Prefix = "mine/";
 
     private const string Inside = Prefix + "a";
@@ -55,7 +55,7 @@ internal static class AccessMatrix
     private const string Json = "Content-Type: application/json\r\n";
     private const string Form = "Content-Type: application/x-www-form-urlencoded\r\n";
 
-    /// <summary>All tokens, from the weakest to the strongest.</summary>
+    /// <summary>All access tokens, from the weakest to the strongest.</summary>
     public static IReadOnlyList<AccessToken> Tokens { get; } =
     [
         new(null, null),
@@ -136,8 +136,8 @@ internal static class AccessMatrix
             ),
     ];
 
-    /// <summary>Sends all requests with a token. Returns the first problem, or null.</summary>
-    /// <param name="token">The token.</param>
+    /// <summary>Sends all requests with an access token. Returns the first problem, or null.</summary>
+    /// <param name="token">The access token.</param>
     /// <param name="address">The address of the server.</param>
     /// <param name="port">Its port.</param>
     /// <param name="check">Checks method and target, status, headers and body. Returns the problem, or null.</param>
@@ -149,19 +149,19 @@ internal static class AccessMatrix
     )
     {
         string before = await SeedAsync(address, port);
-        foreach (AccessCase row in Cases)
+        foreach (AccessCase testCase in Cases)
         {
-            foreach (string key in row.NamesKey ? new[] { Inside, Before, After } : [""])
+            foreach (string key in testCase.NamesKey ? new[] { Inside, Before, After } : [""])
             {
                 string authorization = token.Text is null ? "" : $"Authorization: Bearer {token.Text}\r\n";
                 var step = new VerbStep(
-                    $"{row.Route.Split(' ')[0]} {row.Target}",
+                    $"{testCase.Route.Split(' ')[0]} {testCase.Target}",
                     0,
-                    Body: row.Body,
-                    Headers: row.Headers + authorization
+                    Body: testCase.Body,
+                    Headers: testCase.Headers + authorization
                 );
                 (int status, string headers, string body) = await VerbScenarios.SendAsync(step, key, address, port);
-                int refusal = RefusalOf(token, row, isOutside: row.NamesKey && key != Inside);
+                int refusal = RefusalOf(token, testCase, isOutside: testCase.NamesKey && key != Inside);
                 bool hasWrongStatus = refusal != 0 ? status != refusal : status is 401 or 403 or 500 or 503;
                 string? problem;
                 if (hasWrongStatus)
@@ -172,9 +172,9 @@ internal static class AccessMatrix
                 {
                     problem = "the response shows another key";
                 }
-                else if (token.HasPrefix && refusal == 0 && !body.Contains(row.Shows, StringComparison.Ordinal))
+                else if (token.HasPrefix && refusal == 0 && !body.Contains(testCase.Shows, StringComparison.Ordinal))
                 {
-                    problem = $"the response lacks {row.Shows}";
+                    problem = $"the response lacks {testCase.Shows}";
                 }
                 else if (refusal != 0 && await ReadAsync(address, port) != before)
                 {
@@ -183,7 +183,7 @@ internal static class AccessMatrix
                 else
                 {
                     problem = check?.Invoke(
-                        $"{row.Route.Split(' ')[0]} {row.Target.Replace("{k}", key, StringComparison.Ordinal)}",
+                        $"{testCase.Route.Split(' ')[0]} {testCase.Target.Replace("{k}", key, StringComparison.Ordinal)}",
                         status,
                         headers,
                         body
@@ -192,10 +192,10 @@ internal static class AccessMatrix
 
                 if (problem is not null)
                 {
-                    return $"{row.Route} {row.Target} {row.Body} for {key} with {token}: {problem}\n{headers}\n\n{body}";
+                    return $"{testCase.Route} {testCase.Target} {testCase.Body} for {key} with {token}: {problem}\n{headers}\n\n{body}";
                 }
 
-                before = refusal == 0 && row.Role == "write" ? await SeedAsync(address, port) : before;
+                before = refusal == 0 && testCase.Role == "write" ? await SeedAsync(address, port) : before;
             }
         }
 
@@ -210,10 +210,10 @@ internal static class AccessMatrix
     }
 
     // Returns 0 if the request is allowed.
-    private static int RefusalOf(AccessToken token, AccessCase row, bool isOutside)
+    private static int RefusalOf(AccessToken token, AccessCase testCase, bool isOutside)
     {
         string[] roles = ["read", "write", "admin"];
-        if (row.Role is null)
+        if (testCase.Role is null)
         {
             return 0;
         }
@@ -223,8 +223,8 @@ internal static class AccessMatrix
             return 401;
         }
 
-        bool lacksRole = Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, row.Role);
-        bool isBarredByPrefix = token.HasPrefix && (isOutside || !row.TakesPrefixes);
+        bool lacksRole = Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, testCase.Role);
+        bool isBarredByPrefix = token.HasPrefix && (isOutside || !testCase.TakesPrefixes);
         return lacksRole || isBarredByPrefix ? 403 : 0;
     }
 

@@ -19,7 +19,7 @@ namespace Diststore.Tests.Common;
 
 /// <summary>
 /// A cluster of one node in this process, with its HTTP API on a free port of the loopback address. The data is in
-/// memory and is lost when the node ends. Thread-safe.
+/// memory and is lost when the node stops. Thread-safe.
 /// </summary>
 public sealed class DiststoreTestNode : IAsyncDisposable
 {
@@ -102,7 +102,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         });
         if (settings.Commands is not null)
         {
-            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), ReadsCopies: false);
+            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), UsesLocalCache: false);
             builder.ListenForRedis(port, _ => node, allowsFlush: false);
         }
 

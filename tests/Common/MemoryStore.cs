@@ -289,7 +289,7 @@ public sealed class MemoryStore : IStore
 
     private static long DigestOf(Entry entry)
     {
-        bool isInDigest = !entry.IsTombstone && InternalKeys.IsInDigest(entry.Key);
+        bool isInDigest = !entry.IsTombstone && SystemKeys.IsInDigest(entry.Key);
         return isInDigest ? EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry) : 0;
     }
 
@@ -298,11 +298,11 @@ public sealed class MemoryStore : IStore
     private static long LiveBytes(Entry entry) => Encoding.UTF8.GetByteCount(entry.Key) + entry.Value!.Length;
 
     /// <inheritdoc/>
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history)
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline)
     {
         lock (_gate)
         {
-            StoreState? started = _state.StartSync(epoch, kind, history);
+            StoreState? started = _state.StartSync(epoch, kind, timeline);
             _state = started ?? _state;
             return new ValueTask<bool>(started is not null);
         }
@@ -403,7 +403,7 @@ public sealed class MemoryStore : IStore
                 ];
             rows.FindAll(row => purge.Covers(row.Key)).ForEach(row => Remove(row.Key));
 
-            // After a change of the history two rows may have the same sequence, so the last one is scanned again.
+            // After a change of the timeline two rows may have the same sequence, so the last one is scanned again.
             _state = WithCounts(_state.WithPurged(purge, rows.Count == MaxRemoved ? rows[^1].Sequence - 1 : purge.End));
             return new ValueTask<bool>(_state.NextPurge is not null);
         }
@@ -527,11 +527,11 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
+    public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys)
     {
         ArgumentNullException.ThrowIfNull(keys);
-        return new ValueTask<IReadOnlyList<EntryHead?>>([
-            .. keys.Select(key => _entries.GetValueOrDefault(key) is { } entry ? EntryHead.Of(entry) : null),
+        return new ValueTask<IReadOnlyList<EntryHeader?>>([
+            .. keys.Select(key => _entries.GetValueOrDefault(key) is { } entry ? EntryHeader.Of(entry) : null),
         ]);
     }
 
@@ -571,9 +571,9 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => new(ScanHeads(scan));
+    public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) => new(ScanHeaders(scan));
 
-    private HeadPage ScanHeads(HeadScan scan)
+    private HeaderPage ScanHeaders(HeaderScan scan)
     {
         ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
@@ -582,13 +582,13 @@ public sealed class MemoryStore : IStore
             IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
                 .TakeWhile(key => key.StartsWith(scan.Prefix, StringComparison.Ordinal));
             return scan.Snapshot is { } id
-                ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))
-                : ReadHeads(scan, keys);
+                ? _snapshots.Read(id, keys.ToArray, kept => ReadHeaders(scan, KeysAfter(kept, scan.After)))
+                : ReadHeaders(scan, keys);
         }
     }
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+    public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,
         int limit,
         TaskKind kind = TaskKind.None
@@ -596,12 +596,12 @@ public sealed class MemoryStore : IStore
     {
         lock (_gate)
         {
-            return new ValueTask<IReadOnlyList<EntryHead>>([
+            return new ValueTask<IReadOnlyList<EntryHeader>>([
                 .. _expiries
                     .TakeWhile(expiry => expiry.At <= now)
-                    .Where(expiry => InternalKeys.TaskKindOf(expiry.Key) == kind)
+                    .Where(expiry => SystemKeys.TaskKindOf(expiry.Key) == kind)
                     .Take(limit)
-                    .Select(expiry => EntryHead.Of(_entries[expiry.Key])),
+                    .Select(expiry => EntryHeader.Of(_entries[expiry.Key])),
             ]);
         }
     }
@@ -685,30 +685,34 @@ public sealed class MemoryStore : IStore
             ? _changes.GetViewBetween(new Change(since + 1, ""), new Change(_state.Applied.Sequence + 1, ""))
             : [];
 
-    private HeadPage ReadHeads(HeadScan scan, IEnumerable<string> keys, Func<string, Entry?>? read = null)
+    private HeaderPage ReadHeaders(HeaderScan scan, IEnumerable<string> keys, Func<string, Entry?>? read = null)
     {
         read ??= _entries.GetValueOrDefault;
-        ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
+        ImmutableArray<EntryHeader>.Builder headers = ImmutableArray.CreateBuilder<EntryHeader>();
         string? scanned = null;
         long bytes = 0;
         int rows = 0;
         foreach (string key in keys)
         {
-            if (heads.Count >= scan.MaxKeys || rows >= HeadScan.MaxRows || (heads.Count > 0 && bytes >= scan.MaxBytes))
+            if (
+                headers.Count >= scan.MaxKeys
+                || rows >= HeaderScan.MaxRows
+                || (headers.Count > 0 && bytes >= scan.MaxBytes)
+            )
             {
-                return new HeadPage(heads.DrainToImmutable(), scanned, _state.Applied, rows);
+                return new HeaderPage(headers.DrainToImmutable(), scanned, _state.Applied, rows);
             }
 
             rows++;
             scanned = key;
             if (read(key) is { IsTombstone: false } entry && !(scan.NotExpiredAt is { } now && entry.HasExpired(now)))
             {
-                heads.Add(EntryHead.Of(entry));
-                bytes += heads[^1].SizeBytes;
+                headers.Add(EntryHeader.Of(entry));
+                bytes += headers[^1].SizeBytes;
             }
         }
 
-        return new HeadPage(heads.DrainToImmutable(), null, _state.Applied, rows);
+        return new HeaderPage(headers.DrainToImmutable(), null, _state.Applied, rows);
     }
 
     private static ArraySegment<string> KeysAfter(string[] sorted, string? after)
@@ -736,7 +740,7 @@ public sealed class MemoryStore : IStore
         return KeyOrder.Instance.Compare(lower, upper) > 0 ? [] : keys.GetViewBetween(lower, upper);
     }
 
-    // During a full sync the store holds entries of two histories, so a sequence alone is not unique.
+    // During a full sync the store holds entries of two timelines, so a sequence alone is not unique.
     private readonly record struct Change(long Sequence, string Key) : IComparable<Change>
     {
         public int CompareTo(Change other)
@@ -784,14 +788,14 @@ public sealed class MemoryStore : IStore
         }
 
         // A deleted key keeps its row for longer than a reader is open.
-        public HeadPage ScanHeads(HeadScan scan)
+        public HeaderPage ScanHeaders(HeaderScan scan)
         {
             lock (store._gate)
             {
                 IEnumerable<string> keys = store
                     .KeysToScan(scan.First, scan.After)
                     .TakeWhile(key => key.StartsWith(scan.Prefix, StringComparison.Ordinal));
-                return store.ReadHeads(scan, keys, Find);
+                return store.ReadHeaders(scan, keys, Find);
             }
         }
 

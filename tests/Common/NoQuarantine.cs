@@ -3,7 +3,7 @@ using Diststore.Core.Model.Stores;
 
 namespace Diststore.Tests.Common;
 
-/// <summary>The kept stores of a <see cref="MemoryStore"/>, which is never damaged or set aside.</summary>
+/// <summary>The quarantine of a <see cref="MemoryStore"/>, which is never damaged.</summary>
 internal sealed class NoQuarantine : IQuarantine
 {
     public IReadOnlyList<QuarantinedStore> All => [];

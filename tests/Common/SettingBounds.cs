@@ -14,7 +14,7 @@ internal static class SettingBounds
         ("Silo:GatewayPort", "1", "65535"),
         ("Cluster:Port", "1", "65535"),
         ("Redis:Port", "0", "65535"),
-        ("Redis:CopiesPort", "0", "65535"),
+        ("Redis:LocalCachePort", "0", "65535"),
         ("Data:MaxBytes", "0", "9223372036854775807"),
         ("Data:LocalMaxBytes", "0", "9223372036854775807"),
         ("Data:CacheBytes", "1 MiB", "1024 GiB"),
@@ -25,21 +25,21 @@ internal static class SettingBounds
         ("Masters:RestartGrace", "00:00:00", "1.00:00:00"),
         ("Masters:IdempotencyRetention", "00:00:01", "1.00:00:00"),
         ("Masters:ReplyTimeout", "00:00:00.05", "00:00:04"),
-        ("Copies:MaxBytes", "1 MiB", "1024 GiB"),
-        ("Copies:MaxStaleness", "00:00:00.05", "1.00:00:00"),
+        ("LocalCache:MaxBytes", "1 MiB", "1024 GiB"),
+        ("LocalCache:MaxStaleness", "00:00:00.05", "1.00:00:00"),
         ("Limits:MaxValueBytes", "1", "64 MiB"),
         ("Limits:MaxConnections", "1", "1000000"),
-        ("Limits:MaxBytesInFlight", "1 MiB", "1024 GiB"),
-        ("Limits:MaxStreams", "1", "100000"),
+        ("Limits:MaxClientMemory", "1 MiB", "1024 GiB"),
+        ("Limits:MaxWatchers", "1", "100000"),
     ];
 
     public static IReadOnlyList<(string Name, string Least, string Greatest)> Gateway { get; } =
     [
         ("Http:Port", "0", "65535"),
         ("Https:Port", "0", "65535"),
-        ("Copies:MaxBytes", "0", "1024 GiB"),
+        ("LocalCache:MaxBytes", "0", "1024 GiB"),
         .. Silo.Where(static setting =>
-            setting.Name is "Copies:MaxStaleness" or "Redis:Port" or "Redis:CopiesPort"
+            setting.Name is "LocalCache:MaxStaleness" or "Redis:Port" or "Redis:LocalCachePort"
             || setting.Name.StartsWith("Limits:", StringComparison.Ordinal)
         ),
     ];

@@ -431,9 +431,10 @@ internal static class VerbScenarios
         string length = step.Body is null
             ? ""
             : string.Create(CultureInfo.InvariantCulture, $"Content-Length: {body.Length}\r\n");
-        string head = $"{step.Request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{length}{step.Headers}\r\n";
+        string header =
+            $"{step.Request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{length}{step.Headers}\r\n";
         await stream.WriteAsync(
-            Encoding.Latin1.GetBytes(head.Replace("{k}", key, StringComparison.Ordinal)),
+            Encoding.Latin1.GetBytes(header.Replace("{k}", key, StringComparison.Ordinal)),
             deadline.Token
         );
         await stream.WriteAsync(body, deadline.Token);

@@ -301,19 +301,19 @@ public sealed class BatchBuilderTests
         Evaluate(request);
         _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: false, ExpiredThrough: 12), default);
 
-        Refused(WriteOutcome.Outdated, request);
-        Refused(WriteOutcome.Outdated, request.WithPosition(new(Guid.Empty, 11)));
+        Refused(WriteOutcome.PositionExpired, request);
+        Refused(WriteOutcome.PositionExpired, request.WithPosition(new(Guid.Empty, 11)));
         WriteEvaluation again = Evaluate(request.WithPosition(new(Guid.Empty, 12))).Evaluation;
         Assert.Equal((WriteOutcome.Replaced, 10L, false), (again.Status, again.Results![0].Number, again.IsReplay));
     }
 
     [Fact]
-    public void A_request_of_another_history_or_without_a_position_is_outdated_unless_it_has_a_record()
+    public void A_request_of_another_timeline_or_without_a_position_is_refused_as_expired_unless_it_has_a_record()
     {
         Transaction request = Transaction.Of(Add("n", 5), Token(1));
         PrimaryRequest foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
-        Refused(WriteOutcome.Outdated, foreign);
-        Refused(WriteOutcome.Outdated, request.WithPosition(null));
+        Refused(WriteOutcome.PositionExpired, foreign);
+        Refused(WriteOutcome.PositionExpired, request.WithPosition(null));
 
         Evaluate(request);
         Assert.True(Evaluate(foreign).Evaluation.IsReplay);
@@ -369,9 +369,9 @@ public sealed class BatchBuilderTests
     {
         Transaction request = Transaction.Of(Add("n", 5), ShortToken(1));
         string key = Assert
-            .Single(Evaluate(request).Batch!.Entries, static entry => InternalKeys.IsShortIdempotencyRecord(entry.Key))
+            .Single(Evaluate(request).Batch!.Entries, static entry => SystemKeys.IsShortIdempotencyRecord(entry.Key))
             .Key;
-        Assert.NotEqual(key, InternalKeys.ShortIdempotencyRecord(Token(2).Key));
+        Assert.NotEqual(key, SystemKeys.ShortIdempotencyRecord(Token(2).Key));
 
         _limits = new StoreUsage(
             IsQuotaReached: false,
@@ -383,7 +383,7 @@ public sealed class BatchBuilderTests
         Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
 
         _limits = new StoreUsage(IsQuotaReached: false, default, new(IsFull: false, ExpiredThrough: 12));
-        Refused(WriteOutcome.Outdated, request);
+        Refused(WriteOutcome.PositionExpired, request);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(2))).Evaluation.Status);
     }
 
@@ -504,7 +504,7 @@ public sealed class BatchBuilderTests
         foreach (
             string key in writes[..10]
                 .SelectMany(static write => write.Keys)
-                .Where(static key => !InternalKeys.IsInternal(key))
+                .Where(static key => !SystemKeys.IsSystem(key))
         )
         {
             Hold(key, "1", expiresAt: Now);
@@ -524,7 +524,7 @@ public sealed class BatchBuilderTests
         byte[] hash = new byte[32];
         hash[0] = (byte)number;
         return new IdempotencyToken(
-            InternalKeys.IdempotencyRecord(hash),
+            SystemKeys.IdempotencyRecord(hash),
             hash,
             Position: new(Guid.Empty, Before.Sequence)
         );

@@ -10,7 +10,7 @@ public sealed class CacheTableTests
     private static readonly LogPosition Newest = new(long.MaxValue, long.MaxValue);
 
     private static readonly TimeSpan TimeToLive = TimeSpan.FromMinutes(5);
-    private static readonly int Size = Copy("k0", 1).SizeBytes;
+    private static readonly int Size = NewEntry("k0", 1).SizeBytes;
 
     private readonly TestTime _time = new();
 
@@ -18,7 +18,7 @@ public sealed class CacheTableTests
     public void An_added_entry_is_found()
     {
         CacheTable table = Table(10);
-        Entry entry = Copy("k0", 1);
+        Entry entry = NewEntry("k0", 1);
 
         Assert.False(table.TryGet("k0", out Entry? none, out _));
         Assert.Null(none);
@@ -30,13 +30,13 @@ public sealed class CacheTableTests
     }
 
     [Fact]
-    public void A_check_for_a_copy_does_not_spare_it_from_eviction()
+    public void A_check_for_a_cached_entry_does_not_spare_it_from_eviction()
     {
         CacheTable table = Table(2);
-        table.TryAdd(Copy("k0", 1));
-        table.TryAdd(Copy("k1", 1));
+        table.TryAdd(NewEntry("k0", 1));
+        table.TryAdd(NewEntry("k1", 1));
         Assert.True(table.Contains("k0"));
-        table.TryAdd(Copy("k2", 1));
+        table.TryAdd(NewEntry("k2", 1));
         Assert.Equal((false, true, true), (table.Contains("k0"), table.Contains("k1"), table.Contains("k2")));
 
         _time.Advance(TimeToLive);
@@ -47,37 +47,37 @@ public sealed class CacheTableTests
     public void An_older_version_never_replaces_a_newer_one()
     {
         CacheTable table = Table(10);
-        table.TryAdd(Copy("k0", 5));
+        table.TryAdd(NewEntry("k0", 5));
 
-        Assert.False(table.TryAdd(Copy("k0", 4)));
-        Assert.False(table.TryAdd(Copy("k0", 9) with { Version = new LogPosition(0, 9) }));
+        Assert.False(table.TryAdd(NewEntry("k0", 4)));
+        Assert.False(table.TryAdd(NewEntry("k0", 9) with { Version = new LogPosition(0, 9) }));
         Assert.Equal(5, Sequence(table, "k0"));
-        Assert.True(table.TryAdd(Copy("k0", 6)));
+        Assert.True(table.TryAdd(NewEntry("k0", 6)));
         Assert.Equal(6, Sequence(table, "k0"));
         Assert.Equal((1, Size), (table.Count, table.Bytes));
     }
 
     [Fact]
-    public void An_entry_above_the_limit_is_rejected_and_removes_the_older_copy()
+    public void An_entry_above_the_limit_is_rejected_and_removes_the_older_one()
     {
         CacheTable table = Table(2);
-        table.TryAdd(Copy("k0", 1));
-        table.TryAdd(Copy("k1", 1));
+        table.TryAdd(NewEntry("k0", 1));
+        table.TryAdd(NewEntry("k1", 1));
 
-        Assert.False(table.TryAdd(Copy("k0", 2, valueBytes: 3 * Size)));
+        Assert.False(table.TryAdd(NewEntry("k0", 2, valueBytes: 3 * Size)));
         Assert.Equal(["k1"], table.Keys);
-        Assert.True(table.TryAdd(Copy("k0", 2, valueBytes: Size + 8)));
+        Assert.True(table.TryAdd(NewEntry("k0", 2, valueBytes: Size + 8)));
         Assert.Equal(["k0"], table.Keys);
         Assert.Equal(2 * Size, table.Bytes);
     }
 
     [Fact]
-    public void A_tombstone_is_rejected_and_removes_the_older_copy()
+    public void A_tombstone_is_rejected_and_removes_the_older_one()
     {
         CacheTable table = Table(2);
-        table.TryAdd(Copy("k0", 1));
+        table.TryAdd(NewEntry("k0", 1));
 
-        Assert.False(table.TryAdd(Copy("k0", 2) with { Value = null }));
+        Assert.False(table.TryAdd(NewEntry("k0", 2) with { Value = null }));
         Assert.Empty(table.Keys);
     }
 
@@ -85,8 +85,8 @@ public sealed class CacheTableTests
     public void The_remaining_time_to_live_is_known_without_an_expiry_time()
     {
         CacheTable table = Table(3);
-        table.TryAdd(Copy("posted", 1), TimeSpan.FromSeconds(10));
-        table.TryAdd(Copy("for ever", 1));
+        table.TryAdd(NewEntry("posted", 1), TimeSpan.FromSeconds(10));
+        table.TryAdd(NewEntry("for ever", 1));
         _time.Advance(TimeSpan.FromSeconds(4));
 
         Assert.True(table.TryGet("posted", out _, out TimeSpan? timeToLive));
@@ -99,11 +99,11 @@ public sealed class CacheTableTests
     }
 
     [Fact]
-    public void The_remaining_time_to_live_can_exceed_that_of_the_copy()
+    public void The_remaining_time_to_live_can_exceed_that_of_the_cached_entry()
     {
         CacheTable table = Table(3);
-        table.TryAdd(Copy("long", 1), 10 * TimeToLive);
-        table.TryAdd(Copy("untold", 1) with { ExpiresAt = DateTimeOffset.UnixEpoch });
+        table.TryAdd(NewEntry("long", 1), 10 * TimeToLive);
+        table.TryAdd(NewEntry("untold", 1) with { ExpiresAt = DateTimeOffset.UnixEpoch });
         _time.Advance(TimeToLive - TimeSpan.FromSeconds(1));
 
         Assert.True(table.TryGet("long", out _, out TimeSpan? timeToLive));
@@ -115,12 +115,12 @@ public sealed class CacheTableTests
     }
 
     [Fact]
-    public void A_copy_ends_with_its_time_to_live()
+    public void A_cached_entry_expires_with_its_time_to_live()
     {
         CacheTable table = Table(10);
-        table.TryAdd(Copy("k0", 1));
+        table.TryAdd(NewEntry("k0", 1));
         _time.Advance(TimeToLive - TimeSpan.FromTicks(1));
-        table.TryAdd(Copy("k1", 1));
+        table.TryAdd(NewEntry("k1", 1));
         Assert.True(table.TryGet("k0", out _, out _));
 
         _time.Advance(TimeSpan.FromTicks(1));
@@ -133,16 +133,16 @@ public sealed class CacheTableTests
     }
 
     [Fact]
-    public void Renewing_a_copy_restarts_its_time_to_live_and_removes_expired_ones()
+    public void Renewing_a_cached_entry_restarts_its_time_to_live_and_removes_expired_ones()
     {
         CacheTable table = Table(10);
-        table.TryAdd(Copy("k0", 1));
-        table.TryAdd(Copy("k1", 1));
+        table.TryAdd(NewEntry("k0", 1));
+        table.TryAdd(NewEntry("k1", 1));
         _time.Advance(TimeToLive / 2);
-        table.TryAdd(Copy("k0", 1));
+        table.TryAdd(NewEntry("k0", 1));
         _time.Advance(TimeToLive / 2);
 
-        Assert.True(table.TryAdd(Copy("k2", 1)));
+        Assert.True(table.TryAdd(NewEntry("k2", 1)));
 
         Assert.Equal(["k0", "k2"], table.Keys.Order());
         Assert.Equal(2, table.Count);
@@ -153,26 +153,26 @@ public sealed class CacheTableTests
     {
         var table = new CacheTable(1000, TimeSpan.MaxValue, _time);
         _time.Advance(TimeSpan.FromDays(10_000));
-        table.TryAdd(Copy("k0", 1));
+        table.TryAdd(NewEntry("k0", 1));
         Assert.True(table.TryGet("k0", out _, out _));
     }
 
     [Fact]
-    public void A_copy_that_was_read_is_spared_once()
+    public void A_cached_entry_that_was_read_is_spared_once()
     {
         CacheTable table = Table(3);
-        table.TryAdd(Copy("k0", 1));
-        table.TryAdd(Copy("k1", 1));
-        table.TryAdd(Copy("k2", 1));
+        table.TryAdd(NewEntry("k0", 1));
+        table.TryAdd(NewEntry("k1", 1));
+        table.TryAdd(NewEntry("k2", 1));
         table.TryGet("k0", out _, out _);
 
-        table.TryAdd(Copy("k3", 1));
+        table.TryAdd(NewEntry("k3", 1));
         Assert.Equal(["k0", "k2", "k3"], table.Keys.Order());
 
         // The hand continues, and returns to k0 later. It has cleared its flag.
-        table.TryAdd(Copy("k4", 1));
-        table.TryAdd(Copy("k5", 1));
-        table.TryAdd(Copy("k6", 1));
+        table.TryAdd(NewEntry("k4", 1));
+        table.TryAdd(NewEntry("k5", 1));
+        table.TryAdd(NewEntry("k6", 1));
         Assert.DoesNotContain("k2", table.Keys);
         Assert.Contains("k0", table.Keys);
     }
@@ -181,23 +181,23 @@ public sealed class CacheTableTests
     public void A_hot_key_survives_a_scan_of_cold_ones()
     {
         CacheTable table = Table(10);
-        table.TryAdd(Copy("k0", 1));
+        table.TryAdd(NewEntry("k0", 1));
         for (int i = 1; i < 1000; i++)
         {
             Assert.True(table.TryGet("k0", out _, out _));
-            table.TryAdd(Copy($"k{i % 10}{i}", 1));
+            table.TryAdd(NewEntry($"k{i % 10}{i}", 1));
         }
 
         Assert.Contains("k0", table.Keys);
     }
 
     [Fact]
-    public void Only_the_named_copies_are_removed()
+    public void Only_the_named_cached_entries_are_removed()
     {
         CacheTable table = Table(10);
-        table.TryAdd(Copy("k0", 5));
-        table.TryAdd(Copy("k1", 5));
-        table.TryAdd(Copy("k2", 5));
+        table.TryAdd(NewEntry("k0", 5));
+        table.TryAdd(NewEntry("k1", 5));
+        table.TryAdd(NewEntry("k2", 5));
 
         Assert.False(table.DropOlderThan("k0", new LogPosition(1, 5)));
         Assert.True(table.DropOlderThan("k0", new LogPosition(1, 6)));
@@ -206,14 +206,14 @@ public sealed class CacheTableTests
         table.Clear();
         Assert.Empty(table.Keys);
         Assert.Equal((0, 0L), (table.Count, table.Bytes));
-        Assert.True(table.TryAdd(Copy("k2", 1)));
+        Assert.True(table.TryAdd(NewEntry("k2", 1)));
     }
 
     [Fact]
     public void A_hit_and_a_miss_allocate_nothing()
     {
         CacheTable table = Table(10);
-        table.TryAdd(Copy("k0", 1));
+        table.TryAdd(NewEntry("k0", 1));
         int hits = Read(); // compiles the measured code
         long before = GC.GetAllocatedBytesForCurrentThread();
         hits += Read();
@@ -251,7 +251,7 @@ public sealed class CacheTableTests
                         switch (what)
                         {
                             case < 5:
-                                Entry entry = Copy(key, version, bytes);
+                                Entry entry = NewEntry(key, version, bytes);
                                 if (table.TryAdd(entry))
                                 {
                                     kept[key] = (entry, time.GetUtcNow().AddSeconds(100));
@@ -296,7 +296,7 @@ public sealed class CacheTableTests
     }
 
     [Fact]
-    public async Task Readers_see_whole_copies_that_never_go_back_while_one_writes()
+    public async Task Readers_see_whole_cached_entries_that_never_go_back_while_one_writes()
     {
         const int Readers = 3;
         CacheTable table = Table(12);
@@ -316,7 +316,7 @@ public sealed class CacheTableTests
             {
                 0 => table.DropOlderThan(key, Newest),
                 1 => table.DropOlderThan(key, new LogPosition(1, version)),
-                _ => table.TryAdd(Copy(key, version)),
+                _ => table.TryAdd(NewEntry(key, version)),
             };
         }
 
@@ -361,7 +361,7 @@ public sealed class CacheTableTests
         Assert.True(table.Bytes >= keys.Sum(key => (long)kept[key].Entry.SizeBytes));
         Assert.All(keys, key => Assert.True(kept[key].Until > now));
 
-        // Reads one key only: otherwise all copies would be spared.
+        // Reads one key only: otherwise all entries would be spared.
         Assert.Equal(keys.Contains(probe), table.TryGet(probe, out Entry? entry, out _));
         Assert.True(entry is null || entry == kept[probe].Entry);
     }
@@ -369,13 +369,13 @@ public sealed class CacheTableTests
     private static long Sequence(CacheTable table, string key) =>
         table.TryGet(key, out Entry? entry, out _) ? entry.Version.Sequence : 0;
 
-    /// <summary>A copy whose value begins with its sequence.</summary>
-    private static Entry Copy(string key, long sequence, int valueBytes = 8)
+    /// <summary>An entry whose value begins with its sequence.</summary>
+    private static Entry NewEntry(string key, long sequence, int valueBytes = 8)
     {
         byte[] value = new byte[Math.Max(8, valueBytes)];
         BitConverter.TryWriteBytes(value, sequence);
         return new Entry(key, value, null, new LogPosition(1, sequence));
     }
 
-    private CacheTable Table(int copies) => new((long)copies * Size, TimeToLive, _time);
+    private CacheTable Table(int entries) => new((long)entries * Size, TimeToLive, _time);
 }

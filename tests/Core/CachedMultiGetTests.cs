@@ -7,14 +7,14 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>Multi-key reads at a gateway, with and without copies.</summary>
+/// <summary>Multi-key reads at a gateway, with and without a local cache.</summary>
 public sealed class CachedMultiGetTests
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
-    private readonly LocalCache _copies;
+    private readonly LocalCache _cache;
     private readonly CachedReads _reads;
     private readonly List<MultiGetRequest> _requests = [];
     private Func<MultiGetRequest, ReadResult[]> _answer = static query =>
@@ -22,17 +22,17 @@ public sealed class CachedMultiGetTests
 
     public CachedMultiGetTests()
     {
-        _copies = new LocalCache(64 << 20, TimeSpan.FromMinutes(5), _time);
-        _copies.Advance(
-            _copies.CurrentState,
-            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
+        _cache = new LocalCache(64 << 20, TimeSpan.FromMinutes(5), _time);
+        _cache.Advance(
+            _cache.CurrentState,
+            new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
-        _reads = Create(_copies, FetchAsync);
+        _reads = Create(_cache, FetchAsync);
     }
 
     [Fact]
-    public async Task Copies_are_served_and_only_the_other_keys_are_fetched_and_kept()
+    public async Task Cached_entries_are_served_and_only_the_other_keys_are_fetched_and_cached()
     {
         await _reads.GetManyAsync(new MultiGetRequest(["a", "b"]));
         MultiGetResult some = await _reads.GetManyAsync(new MultiGetRequest(["c", "a", "none", "b"]));
@@ -47,7 +47,7 @@ public sealed class CachedMultiGetTests
     }
 
     [Fact]
-    public async Task A_gateway_without_copies_fetches_all_keys()
+    public async Task A_gateway_without_a_local_cache_fetches_all_keys()
     {
         CachedReads reads = Create(null, FetchAsync);
         for (int i = 0; i < 2; i++)
@@ -69,7 +69,7 @@ public sealed class CachedMultiGetTests
         Assert.Equal([256, 256, 256, 232], _requests.Select(static query => query.Keys.Length));
 
         // A node returns as many entries as fit into a message.
-        _copies.Clear();
+        _cache.Clear();
         _requests.Clear();
         _answer = static query => [.. query.Keys.Take(10).Select(static key => Found(key, 100_000))];
         Assert.Equal((83, 83), await CountAsync());
@@ -88,7 +88,7 @@ public sealed class CachedMultiGetTests
     {
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         int asked = 0;
-        CachedReads reads = Create(_copies, async query =>
+        CachedReads reads = Create(_cache, async query =>
         {
             Interlocked.Increment(ref asked);
             await gate.Task;
@@ -110,14 +110,14 @@ public sealed class CachedMultiGetTests
     }
 
     [Fact]
-    public async Task A_copy_that_is_too_old_or_has_an_unknown_expiry_is_fetched_again()
+    public async Task A_cached_entry_that_is_too_old_or_has_an_unknown_expiry_is_fetched_again()
     {
         await _reads.GetManyAsync(new MultiGetRequest(["a"]));
         _time.Advance(Bound / 2);
         await _reads.GetManyAsync(new MultiGetRequest(["a"], new ReadOptions(MaxAge: Bound / 4)));
         Assert.Equal(Bound / 4, _requests[^1].Options.MaxAge);
         Assert.Equal(2, _requests.Count);
-        Assert.True(_copies.TryAdd(new Entry("posted", [1], null, Point(9)), History, Point(10), Bound));
+        Assert.True(_cache.TryAdd(new Entry("posted", [1], null, Point(9)), Timeline, Point(10), Bound));
         await _reads.GetManyAsync(new MultiGetRequest(["posted"]));
         Assert.Equal(["posted"], _requests[^1].Keys);
 
@@ -135,7 +135,7 @@ public sealed class CachedMultiGetTests
         Assert.Equal((TimeSpan.Zero, Bound), (result.Read.Age, _requests[^1].Options.MaxAge));
 
         // So is a node that lags behind the gateway.
-        _copies.OnChanged(new ChangedKey("deleted", Point(12)));
+        _cache.OnChanged(new ChangedKey("deleted", Point(12)));
         _answer = static query => [.. query.Keys.Select(key => Found(query.Options.MaxAge is null ? key : "none"))];
         Assert.Null(Assert.Single((await _reads.GetManyAsync(new MultiGetRequest(["deleted"]))).Entries));
         Assert.Equal(TimeSpan.Zero, _requests[^1].Options.MaxAge);
@@ -174,11 +174,11 @@ public sealed class CachedMultiGetTests
                 ReadOutcome.Found,
                 new Entry(key, new byte[bytes], null, Point(9), key == "posted" ? DateTimeOffset.MaxValue : null),
                 "n",
-                Origin: new Origin(History, Point(10))
+                Origin: new Origin(Timeline, Point(10))
             );
 
-    private CachedReads Create(LocalCache? copies, Func<MultiGetRequest, Task<ReadResult[]>> fetch) =>
-        new(copies, "gateway", Bound, _time, static (_, _) => throw new NotSupportedException(), fetch);
+    private CachedReads Create(LocalCache? cache, Func<MultiGetRequest, Task<ReadResult[]>> fetch) =>
+        new(cache, "gateway", Bound, _time, static (_, _) => throw new NotSupportedException(), fetch);
 
     private Task<ReadResult[]> FetchAsync(MultiGetRequest query)
     {

@@ -8,14 +8,14 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>Reads of single keys at a gateway that keeps copies.</summary>
+/// <summary>Reads of single keys at a gateway with a local cache.</summary>
 public sealed class CachedReadsTests : IDisposable
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new();
-    private readonly LocalCache _copies;
+    private readonly LocalCache _cache;
     private readonly CachedReads _reads;
     private readonly Queue<Func<ReadResult>> _answers = new();
     private readonly List<ReadOptions> _requests = [];
@@ -24,13 +24,13 @@ public sealed class CachedReadsTests : IDisposable
 
     public CachedReadsTests()
     {
-        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
-        _copies.Advance(
-            _copies.CurrentState,
-            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
+        _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
+        _cache.Advance(
+            _cache.CurrentState,
+            new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
-        _reads = new CachedReads(_copies, "gateway", Bound, _time, FetchAsync, static _ =>
+        _reads = new CachedReads(_cache, "gateway", Bound, _time, FetchAsync, static _ =>
             throw new NotSupportedException()
         );
         _gate.SetResult();
@@ -39,7 +39,7 @@ public sealed class CachedReadsTests : IDisposable
     public void Dispose() => _fetching.Dispose();
 
     [Fact]
-    public async Task A_miss_is_fetched_once_and_then_served_from_the_copy()
+    public async Task A_miss_is_fetched_once_and_then_served_from_the_cache()
     {
         _answers.Enqueue(() => Found(7));
         ReadResult first = await _reads.GetAsync("key", default);
@@ -51,9 +51,9 @@ public sealed class CachedReadsTests : IDisposable
     }
 
     [Fact]
-    public async Task A_copy_that_is_too_old_for_the_read_is_fetched_and_a_strong_read_always_is()
+    public async Task A_cached_entry_that_is_too_old_for_the_read_is_fetched_and_a_strong_read_always_is()
     {
-        Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value(7), Timeline, Point(10), timeToLive: null));
         _time.Advance(Bound / 2);
         foreach (
             ReadOptions options in new[]
@@ -79,7 +79,7 @@ public sealed class CachedReadsTests : IDisposable
     public async Task Only_if_cached_makes_no_calls()
     {
         Assert.Equal((ReadOutcome.NotCached, "gateway"), await OutcomeAsync("key"));
-        Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value(7), Timeline, Point(10), timeToLive: null));
         Assert.Equal((ReadOutcome.Found, "gateway"), await OutcomeAsync("key"));
         _time.Advance(2 * Bound);
         Assert.Equal((ReadOutcome.NotCached, "gateway"), await OutcomeAsync("key"));
@@ -92,23 +92,23 @@ public sealed class CachedReadsTests : IDisposable
     }
 
     [Fact]
-    public async Task An_entry_that_may_be_outdated_is_not_kept()
+    public async Task An_entry_that_may_be_superseded_is_not_cached()
     {
         _answers.Enqueue(() => Found(7));
         await _reads.GetAsync("key", new ReadOptions(NoStore: true));
-        _answers.Enqueue(() => Found(7) with { Origin = new Origin(Guid.NewGuid(), Point(10)) }); // another history
+        _answers.Enqueue(() => Found(7) with { Origin = new Origin(Guid.NewGuid(), Point(10)) }); // another timeline
         await _reads.GetAsync("key", default);
-        _answers.Enqueue(() => Found(7) with { Origin = new Origin(History, Point(9)) }); // older than what is followed
+        _answers.Enqueue(() => Found(7) with { Origin = new Origin(Timeline, Point(9)) }); // older than what is followed
         await _reads.GetAsync("key", default);
         _answers.Enqueue(() => Found(7) with { Origin = null }); // one node's alone
         await _reads.GetAsync("key", default);
         _answers.Enqueue(() => Found(7) with { RemainingTimeToLive = TimeSpan.Zero }); // its time is up
         await _reads.GetAsync("key", default);
-        Assert.Equal(0, _copies.Count);
+        Assert.Equal(0, _cache.Count);
     }
 
     [Fact]
-    public async Task The_time_to_live_of_a_copy_counts_from_the_request()
+    public async Task The_time_to_live_of_a_cached_entry_counts_from_the_request()
     {
         _gate = new TaskCompletionSource();
         _answers.Enqueue(() => Found(7) with { RemainingTimeToLive = Bound });
@@ -117,7 +117,7 @@ public sealed class CachedReadsTests : IDisposable
         _time.Advance(Bound / 2);
         _gate.SetResult();
         Assert.Equal((Bound / 2, Bound / 2), ((await read).Age, (await read).RemainingTimeToLive));
-        Assert.Equal(Bound / 2, _copies.Find("key").RemainingTimeToLive);
+        Assert.Equal(Bound / 2, _cache.Find("key").RemainingTimeToLive);
     }
 
     [Fact]
@@ -197,7 +197,7 @@ public sealed class CachedReadsTests : IDisposable
     [Fact]
     public async Task A_key_that_was_deleted_from_here_does_not_reappear_from_a_node_that_lags_behind()
     {
-        _copies.OnChanged(new ChangedKey("key", Point(12)));
+        _cache.OnChanged(new ChangedKey("key", Point(12)));
         _answers.Enqueue(static () => Found(7));
         _answers.Enqueue(static () => new ReadResult(ReadOutcome.NotFound, null, "a"));
         Assert.Equal(ReadOutcome.NotFound, (await _reads.GetAsync("key", default)).Outcome);
@@ -217,7 +217,7 @@ public sealed class CachedReadsTests : IDisposable
             Value(sequence),
             "a",
             Forwarding: Forwarding.Miss,
-            Origin: new Origin(History, Point(10))
+            Origin: new Origin(Timeline, Point(10))
         );
 
     private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)

@@ -45,7 +45,7 @@ public sealed class CrowdTests : IAsyncLifetime
         _store.CloseGate();
         Task<WatchReply>[] asked = [.. Enumerable.Range(0, 200).Select(_ => _node.WatchAsync(FromTheStart))];
         await _store.UntilAtGateAsync(1, Deadline);
-        await SettleAsync();
+        await DrainSchedulerAsync();
         Assert.Equal(1, _store.AtGate);
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
@@ -71,7 +71,7 @@ public sealed class CrowdTests : IAsyncLifetime
                 .Select(i => _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))),
         ];
         await _store.UntilAtGateAsync(ChangeReader.MaxReads, Deadline);
-        await SettleAsync();
+        await DrainSchedulerAsync();
         Assert.Equal(ChangeReader.MaxReads, _store.AtGate);
         Assert.Equal(
             WriteOutcome.Created,
@@ -136,7 +136,7 @@ public sealed class CrowdTests : IAsyncLifetime
     }
 
     // Everything that was queued on the node's scheduler before has run.
-    private async Task SettleAsync()
+    private async Task DrainSchedulerAsync()
     {
         for (int i = 0; i < 100; i++)
         {

@@ -190,11 +190,11 @@ public sealed class DatagramCodecTests
         byte[] key = Convert.FromHexString(hex);
         byte[] buffer = Buffer();
         int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', 100), false);
-        byte[] question = [.. buffer[..(Header + 1)], 0, (byte)key.Length, .. key];
+        byte[] query = [.. buffer[..(Header + 1)], 0, (byte)key.Length, .. key];
         byte[] whole = buffer[..length];
 
         Assert.True(DatagramCodec.TryRead(whole, NoKey, out _));
-        Assert.False(DatagramCodec.TryRead(question, NoKey, out _));
+        Assert.False(DatagramCodec.TryRead(query, NoKey, out _));
     }
 
     [Fact]

@@ -35,16 +35,16 @@ public sealed class DatagramFloodTests
         node.Start();
         Assert.Equal(WriteOutcome.Created, (await node.WriteAsync(new Write("key", [1]))).Outcome);
 
-        int heads = store.Reads.Heads;
-        store.HeadGate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        int headers = store.Reads.Headers;
+        store.HeaderGate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         for (int i = 0; i < Flood; i++)
         {
             Ask(node, (ulong)i);
         }
 
-        Assert.InRange(store.Reads.Heads - heads, 1, Flood / 4);
-        store.HeadGate.SetResult();
-        store.HeadGate = null;
+        Assert.InRange(store.Reads.Headers - headers, 1, Flood / 4);
+        store.HeaderGate.SetResult();
+        store.HeaderGate = null;
         long began = Stopwatch.GetTimestamp();
         while (
             !transport.Sent.Any(static sent =>
@@ -52,7 +52,7 @@ public sealed class DatagramFloodTests
             )
         )
         {
-            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, "it takes no more questions");
+            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, "it takes no more queries");
             Ask(node, Flood);
             await Task.Yield();
         }

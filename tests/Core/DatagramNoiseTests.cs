@@ -120,7 +120,7 @@ public sealed class DatagramNoiseTests
 
         // Counts all responses, so that a run without any fails.
         var answered = new Dictionary<DatagramType, int>();
-        Gen<byte[]> question = Gen.Select(
+        Gen<byte[]> query = Gen.Select(
             Gen.OneOf(Gen.OneOf("held", "local", "nobody's"), DatagramCodecTests.ValidKeys),
             Gen.ULong,
             Gen.Bool,
@@ -134,20 +134,20 @@ public sealed class DatagramNoiseTests
                     NoKey
                 )
         );
-        Gen<byte[]> nearly = Gen.Select(question, Edit.Some, static (bytes, edits) => Edit.All(bytes, edits));
+        Gen<byte[]> nearly = Gen.Select(query, Edit.Some, static (bytes, edits) => Edit.All(bytes, edits));
         Sample(
-            Gen.Frequency((2, question), (2, nearly), (1, Anything)),
+            Gen.Frequency((2, query), (2, nearly), (1, Anything)),
             bytes =>
             {
                 byte[] datagram = hasKey ? Seal(bytes) : bytes;
                 node.ReceiveDatagram(Asker, datagram);
 
                 // The store is in memory, so the response was already sent.
-                bool isQuestion =
+                bool isQuery =
                     DatagramCodec.TryRead(datagram, clusterKey, out Datagram read)
                     && read is { Type: DatagramType.WhoHas }
                     && read.Sender == DatagramCodec.SenderOf(Asker);
-                Assert.True(isQuestion || transport.Sent.IsEmpty);
+                Assert.True(isQuery || transport.Sent.IsEmpty);
                 while (transport.Sent.TryDequeue(out (string To, byte[] Datagram) answer))
                 {
                     Assert.Equal(Asker, answer.To);

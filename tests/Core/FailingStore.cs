@@ -33,14 +33,14 @@ internal sealed class FailingStore : IStore
     private readonly MemoryStore _inner = new(Guid.NewGuid(), TimeProvider.System);
 
     private int _expiredReads;
-    private int _headReads;
+    private int _headerReads;
     private int _entryReads;
     private readonly ConcurrentQueue<long> _indexReads = new();
 
-    /// <summary>A gate for reads of heads by key.</summary>
-    public volatile TaskCompletionSource? HeadGate;
+    /// <summary>A gate for reads of headers by key.</summary>
+    public volatile TaskCompletionSource? HeaderGate;
 
-    /// <summary>A gate for scans of heads, snapshots and reads of changes.</summary>
+    /// <summary>A gate for scans of headers, snapshots and reads of changes.</summary>
     public volatile TaskCompletionSource? Gate;
 
     /// <summary>The number of operations that have reached the gate.</summary>
@@ -58,9 +58,9 @@ internal sealed class FailingStore : IStore
     public volatile bool FailsReads;
     public volatile bool FailsWrites;
 
-    /// <summary>The number of reads of expired entries, of heads, and of single entries.</summary>
-    public (int Expired, int Heads, int Entries) Reads =>
-        (Volatile.Read(ref _expiredReads), Volatile.Read(ref _headReads), Volatile.Read(ref _entryReads));
+    /// <summary>The number of reads of expired entries, of headers, and of single entries.</summary>
+    public (int Expired, int Headers, int Entries) Reads =>
+        (Volatile.Read(ref _expiredReads), Volatile.Read(ref _headerReads), Volatile.Read(ref _entryReads));
 
     /// <summary>The number of reads of the change index.</summary>
     public int IndexReads => _indexReads.Count;
@@ -102,8 +102,8 @@ internal sealed class FailingStore : IStore
 
     public ValueTask<StoreState> ApplyAsync(LogPosition commit) => WriteAsync(() => _inner.ApplyAsync(commit));
 
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
-        WriteAsync(() => _inner.StartSyncAsync(epoch, kind, history));
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline) =>
+        WriteAsync(() => _inner.StartSyncAsync(epoch, kind, timeline));
 
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
         WriteAsync(() => _inner.WritePageAsync(epoch, after, page));
@@ -159,21 +159,21 @@ internal sealed class FailingStore : IStore
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         ReadAsync(() => _inner.ReadSnapshotAsync(keys, maxBytes));
 
-    public async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
+    public async ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys)
     {
-        Interlocked.Increment(ref _headReads);
-        if (HeadGate is { } gate)
+        Interlocked.Increment(ref _headerReads);
+        if (HeaderGate is { } gate)
         {
             await gate.Task;
         }
 
-        return await ReadAsync(() => _inner.ReadHeadsAsync(keys));
+        return await ReadAsync(() => _inner.ReadHeadersAsync(keys));
     }
 
-    public async ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan)
+    public async ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan)
     {
         await PassGateAsync();
-        return await ReadAsync(() => _inner.ScanHeadsAsync(scan));
+        return await ReadAsync(() => _inner.ScanHeadersAsync(scan));
     }
 
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ReadAsync(() => _inner.ScanAsync(scan));
@@ -196,7 +196,7 @@ internal sealed class FailingStore : IStore
     }
 
     // The expiry sweep may read at any time.
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+    public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,
         int limit,
         TaskKind kind = TaskKind.None

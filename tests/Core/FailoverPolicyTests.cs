@@ -9,7 +9,7 @@ namespace Diststore.Core.Tests;
 /// <summary>Failover decisions: a view and rounds of ping replies give the next view.</summary>
 public sealed class FailoverPolicyTests
 {
-    private static readonly Guid History = Guid.NewGuid(),
+    private static readonly Guid Timeline = Guid.NewGuid(),
         Fresh = new("00000007-0000-4000-8000-000000000000"),
         Cluster = Guid.NewGuid();
     private static readonly TimeSpan Tick = MasterRegistry.TickPeriod;
@@ -18,22 +18,22 @@ public sealed class FailoverPolicyTests
         B = Id("b"),
         C = Id("c"),
         D = Id("d");
-    private static readonly MasterView Pair = new(5, History, A, B, OtherInSync: true, ClusterIdentity: Cluster);
-    private static readonly MasterView Single = new(5, History, A, null, OtherInSync: false, ClusterIdentity: Cluster);
-    private static readonly MasterView Learning = new(5, History, A, B, OtherInSync: false, ClusterIdentity: Cluster);
-    private static readonly RestartReservation Reservation = new(
+    private static readonly MasterView Pair = new(5, Timeline, A, B, OtherInSync: true, ClusterIdentity: Cluster);
+    private static readonly MasterView Single = new(5, Timeline, A, null, OtherInSync: false, ClusterIdentity: Cluster);
+    private static readonly MasterView Learning = new(5, Timeline, A, B, OtherInSync: false, ClusterIdentity: Cluster);
+    private static readonly RestartGrace RestartGrace = new(
         "b",
         B.StoreId,
         new LogPosition(5, 40),
         TimeSpan.FromSeconds(30)
     );
-    private static readonly MasterView Keeping = new(
+    private static readonly MasterView InGrace = new(
         5,
-        History,
+        Timeline,
         A,
         null,
         OtherInSync: false,
-        Reservation: Reservation,
+        RestartGrace: RestartGrace,
         ClusterIdentity: Cluster
     );
     private static readonly RegistrySettings NoGrace = new();
@@ -210,30 +210,30 @@ public sealed class FailoverPolicyTests
                 Rounds(11, Back(B, 5, 20)),
                 "1013 b: all masters had stopped, and only this one is back",
                 Members: ["b"],
-                Committed: At(History, 5, 20)
+                Committed: At(Timeline, 5, 20)
             ),
             ["one of both is back without committed writes"] = new(
                 Pair,
                 Rounds(30, Back(B, 5, 19)),
                 null,
                 Members: ["b"],
-                Committed: At(History, 5, 20)
+                Committed: At(Timeline, 5, 20)
             ),
             ["one of both is back with a longer log of an earlier epoch"] = new(
                 Pair,
                 Rounds(30, Back(B, 4, 90)),
                 null,
                 Members: ["b"],
-                Committed: At(History, 5, 20)
+                Committed: At(Timeline, 5, 20)
             ),
-            ["one of both is back with data of another history"] = new(
+            ["one of both is back with data of another timeline"] = new(
                 Pair,
-                Rounds(30, Back(B, 9, 90) with { History = Fresh }),
+                Rounds(30, Back(B, 9, 90) with { Timeline = Fresh }),
                 null,
                 Members: ["b"],
-                Committed: At(History, 5, 20)
+                Committed: At(Timeline, 5, 20)
             ),
-            ["the committed position is of a former history"] = new(
+            ["the committed position is of a former timeline"] = new(
                 Pair,
                 Rounds(11, Back(B, 5, 19)),
                 "1013 b: all masters had stopped, and only this one is back",
@@ -246,7 +246,7 @@ public sealed class FailoverPolicyTests
                     [Back(A, 5, 20), Back(B, 4, 90)],
                 ],
                 "1013 a, learner b: the masters restarted",
-                Committed: At(History, 5, 20)
+                Committed: At(Timeline, 5, 20)
             ),
             ["the primary is lost, and the secondary lacks committed writes"] = new(
                 Pair,
@@ -255,7 +255,7 @@ public sealed class FailoverPolicyTests
                     .. Rounds(9, Ping(B) with { Last = new LogPosition(5, 19) }),
                 ],
                 null,
-                Committed: At(History, 5, 20)
+                Committed: At(Timeline, 5, 20)
             ),
             ["one is back under another name"] = new(
                 Pair,
@@ -308,8 +308,8 @@ public sealed class FailoverPolicyTests
                 ],
                 null
             ),
-            ["the owner of a reservation is back, but not eligible"] = new(
-                Keeping,
+            ["a master in restart grace is back, but not eligible"] = new(
+                InGrace,
                 [
                     [Ping(A), Small(Anew(B)), Ping(C)],
                 ],
@@ -422,10 +422,10 @@ public sealed class FailoverPolicyTests
                 ],
                 null
             ),
-            ["a returned master, but of another history"] = new(
+            ["a returned master, but of another timeline"] = new(
                 Learning,
                 [
-                    [Ping(A), Pulling(B, 1, fully: true), Holding(C) with { History = Fresh }],
+                    [Ping(A), Pulling(B, 1, fully: true), Holding(C) with { Timeline = Fresh }],
                 ],
                 null
             ),
@@ -480,62 +480,62 @@ public sealed class FailoverPolicyTests
                 ],
                 null
             ),
-            ["a place is reserved"] = new(Keeping, Rounds(10, Ping(A), Ping(C)), null),
-            ["a place is reserved, and its owner is still stopping"] = new(
-                Keeping,
+            ["a master is in restart grace"] = new(InGrace, Rounds(10, Ping(A), Ping(C)), null),
+            ["a master in restart grace is still stopping"] = new(
+                InGrace,
                 [
                     [Ping(A), Ping(B) with { IsLeaving = true }],
                 ],
                 null
             ),
-            ["the owner of a reservation is back"] = new(
-                Keeping,
+            ["a master in restart grace is back"] = new(
+                InGrace,
                 [
                     [Ping(A), Ping(Anew(B)), Ping(C)],
                 ],
                 "6 a, learner b: the stopped master is back"
             ),
-            ["the owner of a reservation is back with another store"] = new(
-                Keeping,
+            ["a master in restart grace is back with another store"] = new(
+                InGrace,
                 [
                     [Ping(A), Ping(Id("b"))],
                 ],
                 "6 a, learner b: a second master is needed"
             ),
-            ["a reservation has ended"] = new(
-                Keeping,
+            ["a restart grace has ended"] = new(
+                InGrace,
                 Rounds(61, Ping(A), Ping(C)),
                 "6 a, learner c: a second master is needed"
             ),
-            ["a reservation has ended, and there is no other"] = new(
-                Keeping,
+            ["a restart grace has ended, and there is no other"] = new(
+                InGrace,
                 Rounds(61, Ping(A)),
-                "6 a: the reservation has ended"
+                "6 a: the restart grace has ended"
             ),
-            ["a reservation, and the primary has compacted the changes"] = new(
-                Keeping,
+            ["a restart grace, and the primary has compacted the changes"] = new(
+                InGrace,
                 [
                     [Ping(A) with { CompactedThrough = 41 }, Ping(C)],
                 ],
                 "6 a, learner c: a second master is needed"
             ),
-            ["a reservation, and the primary stops"] = new(
-                Keeping,
+            ["a restart grace, and the primary stops"] = new(
+                InGrace,
                 [
                     [Ping(A) with { IsLeaving = true }, Ping(C)],
                 ],
                 "6 a, learner c: a second master is needed"
             ),
-            ["a reservation, but two masters must be in sync"] = new(
-                Keeping,
+            ["a restart grace, but two masters must be in sync"] = new(
+                InGrace,
                 [
                     [Ping(A), Ping(C)],
                 ],
                 "6 a, learner c: a second master is needed",
                 Settings: new RegistrySettings(MinInSync: 2)
             ),
-            ["a reservation, and the primary has restarted"] = new(
-                Keeping,
+            ["a restart grace, and the primary has restarted"] = new(
+                InGrace,
                 [
                     [Ping(Anew(A)), Ping(C)],
                 ],
@@ -554,10 +554,10 @@ public sealed class FailoverPolicyTests
                 ],
                 "6 a + b: a maintenance has ended"
             ),
-            ["a view is contested"] = new(
+            ["a view has a split brain"] = new(
                 Pair with
                 {
-                    IsContested = true,
+                    IsSplitBrain = true,
                 },
                 [
                     [Ping(A), Ping(B), Ping(C)],
@@ -565,7 +565,7 @@ public sealed class FailoverPolicyTests
                 ],
                 null
             ),
-            ["a master of another history answers"] = new(
+            ["a master of another timeline answers"] = new(
                 Pair,
                 [
                     [
@@ -573,12 +573,12 @@ public sealed class FailoverPolicyTests
                         Ping(B),
                         Ping(C) with
                         {
-                            View = Single with { Epoch = 9, History = Fresh, Primary = C },
+                            View = Single with { Epoch = 9, Timeline = Fresh, Primary = C },
                             HighestEpoch = 9,
                         },
                     ],
                 ],
-                "11009 a + b, contested: c was in sync"
+                "11009 a + b, split brain: c was in sync"
             ),
         };
 
@@ -610,19 +610,19 @@ public sealed class FailoverPolicyTests
     [Fact]
     public void Positions_of_live_nodes_count_from_the_next_pings_on()
     {
-        // The copies of c end at 5-20. The log of b was read in the same round, so it may have been longer a moment
+        // The cache of c ends at 5-20. The log of b was read in the same round, so it may have been longer a moment
         // later.
-        PingReply copies = Ping(C) with { View = Pair, Committed = new LogPosition(5, 20) };
+        PingReply cacheNode = Ping(C) with { View = Pair, Committed = new LogPosition(5, 20) };
         FailureDetector detector = Seen(
             FailureDetector.None,
             Pair,
             1,
             Ping(Anew(A)) with
             {
-                History = Guid.Empty,
+                Timeline = Guid.Empty,
             },
             Back(B, 5, 17),
-            copies
+            cacheNode
         );
         Assert.Equal("b", FailoverPolicy.Decide(Pair, detector, NoGrace, Fresh).Change!.Next.Primary.Name);
 
@@ -647,33 +647,33 @@ public sealed class FailoverPolicyTests
     [Fact]
     public void Replies_move_the_committed_position_only_forward()
     {
-        CommittedLog stored = At(History, 5, 20);
+        CommittedLog stored = At(Timeline, 5, 20);
         DateTimeOffset later = Clock.AddSeconds(1);
-        Assert.Equal(stored, CommittedLog.AfterPings(stored, History, [], later));
+        Assert.Equal(stored, CommittedLog.AfterPings(stored, Timeline, [], later));
         Assert.Equal(
             stored,
-            CommittedLog.AfterPings(stored, History, [Reports(Pair, 5, 20), Reports(Pair, 4, 90)], later)
+            CommittedLog.AfterPings(stored, Timeline, [Reports(Pair, 5, 20), Reports(Pair, 4, 90)], later)
         );
         Assert.Equal(
             stored,
-            CommittedLog.AfterPings(stored, History, [Reports(Pair with { History = Fresh }, 7, 90)], later)
+            CommittedLog.AfterPings(stored, Timeline, [Reports(Pair with { Timeline = Fresh }, 7, 90)], later)
         );
         Assert.Equal(
-            At(History, 5, 21) with
+            At(Timeline, 5, 21) with
             {
                 At = later,
             },
-            CommittedLog.AfterPings(stored, History, [Reports(Pair, 5, 21), Reports(Pair, 5, 20)], later)
+            CommittedLog.AfterPings(stored, Timeline, [Reports(Pair, 5, 21), Reports(Pair, 5, 20)], later)
         );
 
-        // A new history replaces the former position with its first write.
+        // A new timeline replaces the former position with its first write.
         Assert.Equal(
             stored,
-            CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 0, 0)], later)
+            CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { Timeline = Fresh }, 0, 0)], later)
         );
         Assert.Equal(
             At(Fresh, 1, 1),
-            CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { History = Fresh }, 1, 1)], Clock)
+            CommittedLog.AfterPings(stored, Fresh, [Reports(Pair with { Timeline = Fresh }, 1, 1)], Clock)
         );
 
         static PingReply Reports(MasterView view, long epoch, long sequence) =>
@@ -728,7 +728,11 @@ public sealed class FailoverPolicyTests
     [InlineData(10, 0, 10)]
     [InlineData(0, 60, 59)]
     [InlineData(90, 60, 90)]
-    public void A_reservation_lasts_for_the_longer_of_grace_and_maintenance(int grace, int maintained, int? expected)
+    public void A_restart_grace_lasts_for_the_longer_of_its_setting_and_maintenance(
+        int grace,
+        int maintained,
+        int? expected
+    )
     {
         MasterView view = maintained == 0 ? Pair : Maintained(B);
         FailureDetector detector = Seen(
@@ -741,15 +745,15 @@ public sealed class FailoverPolicyTests
                 Applied = new LogPosition(5, 40),
             }
         );
-        RestartReservation? reservation = FailoverPolicy.CreateReservationIfPossible(
+        RestartGrace? restartGrace = FailoverPolicy.CreateRestartGraceIfPossible(
             view,
             B,
             detector,
             new RegistrySettings(RestartGrace: TimeSpan.FromSeconds(grace))
         );
         Assert.Equal(
-            expected is { } seconds ? Reservation with { Duration = TimeSpan.FromSeconds(seconds) } : null,
-            reservation
+            expected is { } seconds ? RestartGrace with { Duration = TimeSpan.FromSeconds(seconds) } : null,
+            restartGrace
         );
     }
 
@@ -771,7 +775,7 @@ public sealed class FailoverPolicyTests
     }
 
     [Fact]
-    public void Only_a_master_in_sync_gets_a_reservation()
+    public void Only_a_master_in_sync_gets_a_restart_grace()
     {
         var settings = new RegistrySettings(RestartGrace: TimeSpan.FromSeconds(10));
         Assert.NotNull(PlaceOf(Pair, B, B, settings));
@@ -779,7 +783,7 @@ public sealed class FailoverPolicyTests
         Assert.Null(PlaceOf(Pair, B, Anew(B), settings)); // it has restarted already
         Assert.Null(PlaceOf(Pair, B, B, settings with { MinInSync = 2 }));
         Assert.Null(
-            FailoverPolicy.CreateReservationIfPossible(
+            FailoverPolicy.CreateRestartGraceIfPossible(
                 Pair,
                 B,
                 Seen(FailureDetector.None, Pair, 1, Ping(Anew(A)), Ping(B)),
@@ -787,13 +791,8 @@ public sealed class FailoverPolicyTests
             )
         );
 
-        static RestartReservation? PlaceOf(
-            MasterView view,
-            MasterId master,
-            MasterId answers,
-            RegistrySettings settings
-        ) =>
-            FailoverPolicy.CreateReservationIfPossible(
+        static RestartGrace? PlaceOf(MasterView view, MasterId master, MasterId answers, RegistrySettings settings) =>
+            FailoverPolicy.CreateRestartGraceIfPossible(
                 view,
                 master,
                 Seen(FailureDetector.None, view, 1, Ping(A), Ping(answers)),
@@ -802,10 +801,10 @@ public sealed class FailoverPolicyTests
     }
 
     [Fact]
-    public void A_reservation_counts_as_a_master()
+    public void A_node_in_restart_grace_counts_as_a_master()
     {
-        Assert.True(FailoverPolicy.IsMasterOrReserved(Keeping, B.StoreId));
-        Assert.False(FailoverPolicy.IsMasterOrReserved(Keeping, C.StoreId));
+        Assert.True(FailoverPolicy.IsMasterOrInGrace(InGrace, B.StoreId));
+        Assert.False(FailoverPolicy.IsMasterOrInGrace(InGrace, C.StoreId));
     }
 
     private static FailureDetector Seen(
@@ -840,9 +839,9 @@ public sealed class FailoverPolicyTests
             _ => $", learner {next.Other.Name}",
         };
         string text =
-            $"{next.Epoch} {next.Primary.Name}{other}{(next.IsContested ? ", contested" : "")}{(next.Reservation is null ? "" : ", a place kept")}"
-            + $"{(next.History == Fresh ? " of another history" : "")}: {change.Reason}";
-        return expected is not null && next.IsContested && text.StartsWith(expected, StringComparison.Ordinal)
+            $"{next.Epoch} {next.Primary.Name}{other}{(next.IsSplitBrain ? ", split brain" : "")}{(next.RestartGrace is null ? "" : ", restart grace")}"
+            + $"{(next.Timeline == Fresh ? " of another timeline" : "")}: {change.Reason}";
+        return expected is not null && next.IsSplitBrain && text.StartsWith(expected, StringComparison.Ordinal)
             ? expected
             : text;
     }
@@ -866,7 +865,7 @@ public sealed class FailoverPolicyTests
         };
 
     private static PingReply Ping(MasterId id) =>
-        new(id, null, 5, default, default, 0, false, null, NodeRole.Copies, History: History);
+        new(id, null, 5, default, default, 0, false, null, NodeRole.Cache, Timeline: Timeline);
 
     private static PingReply Back(MasterId id, long epoch, long sequence) =>
         Ping(Anew(id)) with
@@ -874,8 +873,8 @@ public sealed class FailoverPolicyTests
             Last = new LogPosition(epoch, sequence),
         };
 
-    private static CommittedLog At(Guid history, long epoch, long sequence) =>
-        new(history, new LogPosition(epoch, sequence), Clock);
+    private static CommittedLog At(Guid timeline, long epoch, long sequence) =>
+        new(timeline, new LogPosition(epoch, sequence), Clock);
 
     private static PingReply Pulling(MasterId id, int pages, bool fully = false) =>
         Ping(id) with

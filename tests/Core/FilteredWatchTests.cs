@@ -55,7 +55,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Without_values_there_are_heads()
+    public async Task Without_values_there_are_headers()
     {
         await StartAsync("a", "b");
         await Node.WriteAsync(new Write("b", null));
@@ -67,14 +67,14 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         Assert.Equal(2, page.Count);
         Assert.Equal(
             [("a", 1, false), ("b", 0, true)],
-            page.Heads!.Select(static head => (head.Key, head.ValueBytes, head.IsTombstone))
+            page.Headers!.Select(static header => (header.Key, header.ValueBytes, header.IsTombstone))
         );
         Assert.Equal(At(3), page.Last);
-        Assert.Equal("b", Assert.Single(one.Heads!).Key);
+        Assert.Equal("b", Assert.Single(one.Headers!).Key);
     }
 
     [Fact]
-    public async Task Internal_rows_are_scanned_but_never_returned()
+    public async Task System_keys_are_scanned_but_never_returned()
     {
         await SeedAsync("a", "\0void", "\0" + new string('f', 64));
         await StartAsync();
@@ -120,12 +120,12 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         // Beyond the end of a finished epoch.
         Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).IsGone);
         Assert.True((await WatchAsync(new LogPosition(Epoch + 1000, 1), filter)).IsGone); // no primary had that epoch
-        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).IsGone); // not of this history
+        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).IsGone); // not of this timeline
         WatchReply ahead = await WatchAsync(At(1000), filter);
         Assert.Equal((false, 0), (ahead.IsGone, ahead.Page!.Count));
         Assert.Equal(ahead.Page.TokenAt(ahead.Page.Through), At(1000));
 
-        // In a first pass, the token keeps the end of the snapshot, even on empty pages.
+        // In a first pass, the resume token keeps the end of the snapshot, even on empty pages.
         _store.MaxIndexRows = 2;
         ChangesResult first = await ReadAsync(ResumeToken.Start, filter);
         ResumeToken second = first.TokenAt(first.Through);
@@ -239,7 +239,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             .. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(0), ChangeFilter.OfPrefix($"k{i:000}"))),
         ];
         await _store.UntilAtGateAsync(1, Deadline);
-        await SettleAsync();
+        await DrainSchedulerAsync();
         Assert.Equal(1, _store.AtGate);
         _store.Gate!.SetResult();
 
@@ -262,7 +262,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             .. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(i), ChangeFilter.OfPrefix("z"))),
         ];
         await _store.UntilAtGateAsync(ChangeReader.MaxScans, Deadline);
-        await SettleAsync();
+        await DrainSchedulerAsync();
         Assert.Equal(ChangeReader.MaxScans, _store.AtGate);
         Assert.Equal(
             WriteOutcome.Created,
@@ -428,7 +428,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     }
 
     // Everything that was queued on the node's scheduler before has run.
-    private async Task SettleAsync()
+    private async Task DrainSchedulerAsync()
     {
         for (int i = 0; i < 100; i++)
         {

@@ -11,7 +11,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>The responses of a node to gateways that keep copies.</summary>
+/// <summary>The responses of a node to gateways with a local cache.</summary>
 public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60),
@@ -47,7 +47,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);
         Assert.Equal((true, true, 1), (first.Page.RequiresReset, first.Page.IsComplete, first.Page.Through.Sequence));
-        Assert.Equal(_node.KnownView!.History, first.Page.History);
+        Assert.Equal(_node.KnownView!.Timeline, first.Page.Timeline);
 
         await PutAsync("b");
         await PutAsync("c");
@@ -80,11 +80,11 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_position_of_another_history_requires_a_reset_and_one_that_is_ahead_does_not()
+    public async Task A_position_of_another_timeline_requires_a_reset_and_one_that_is_ahead_does_not()
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);
         Assert.True(
-            (await AskAsync(first with { Page = first.Page with { History = Guid.NewGuid() } }, Long))
+            (await AskAsync(first with { Page = first.Page with { Timeline = Guid.NewGuid() } }, Long))
                 .Page
                 .RequiresReset
         );
@@ -131,7 +131,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     {
         (InvalidationPage? page, InvalidationNumber last) = (had?.Page, had?.LastInvalidation ?? default);
         var request = new GatewayInvalidationRequest(
-            page?.History ?? Guid.Empty,
+            page?.Timeline ?? Guid.Empty,
             page?.Through,
             wait,
             TimeSpan.FromSeconds(1),

@@ -9,12 +9,12 @@ namespace Diststore.Core.Tests;
 /// <summary>The polls of a gateway, and the effect of the responses.</summary>
 public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
 {
-    private static readonly Guid History = Guid.NewGuid(),
+    private static readonly Guid Timeline = Guid.NewGuid(),
         Process = Guid.NewGuid();
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
-    private readonly LocalCache _copies;
+    private readonly LocalCache _cache;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Queue<(
         GatewayInvalidationRequest Request,
@@ -26,8 +26,8 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
 
     public GatewayInvalidationPollerTests()
     {
-        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
-        _polling = new GatewayInvalidationPoller(_copies, Bound, _time, PollAsync).RunAsync(_stopping.Token);
+        _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
+        _polling = new GatewayInvalidationPoller(_cache, Bound, _time, PollAsync).RunAsync(_stopping.Token);
     }
 
     public Task InitializeAsync() => Task.CompletedTask;
@@ -54,8 +54,8 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         first.Reply.SetResult(CreateReply(10, requiresReset: true));
         var second = await NextAsync();
         Assert.Equal(
-            (Point(10), Bound / 4, History),
-            (second.Request.Since, second.Request.Wait, second.Request.History)
+            (Point(10), Bound / 4, Timeline),
+            (second.Request.Since, second.Request.Wait, second.Request.Timeline)
         );
         Assert.Equal((Bound / 4) + (Bound / 3), second.Timeout);
         second.Reply.SetResult(CreateReply(10));
@@ -66,19 +66,19 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     {
         (await NextAsync()).Reply.SetResult(CreateReply(10, requiresReset: true, TimeSpan.FromHours(1)));
         var second = await NextAsync();
-        Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value(7), Timeline, Point(10), timeToLive: null));
         _time.Advance(Bound / 4);
         second.Reply.SetResult(CreateReply(10, age: Bound / 3));
         (await NextAsync()).Reply.SetResult(null);
-        Assert.Equal((Bound / 4) + (Bound / 3), _copies.Find("key").Age);
+        Assert.Equal((Bound / 4) + (Bound / 3), _cache.Find("key").Age);
     }
 
     [Fact]
-    public async Task Changes_remove_copies_and_invalidations_do_so_without_a_new_position()
+    public async Task Changes_remove_cached_entries_and_invalidations_do_so_without_a_new_position()
     {
         (await NextAsync()).Reply.SetResult(CreateReply(10, requiresReset: true));
         var second = await NextAsync();
-        Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value(7), Timeline, Point(10), timeToLive: null));
         second.Reply.SetResult(
             CreateReply(10, changes: new ChangedKey("key", Point(11))) with
             {
@@ -88,13 +88,13 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         var third = await NextAsync();
         Assert.Equal(
             (null, Point(10), 1),
-            (_copies.Find("key").Entry, _copies.CurrentState.CompleteThrough, third.Request.LastInvalidation.Number)
+            (_cache.Find("key").Entry, _cache.CurrentState.CompleteThrough, third.Request.LastInvalidation.Number)
         );
         third.Reply.SetResult(
             CreateReply(12, changes: [new ChangedKey("key", Point(11)), new ChangedKey("other", Point(12))])
         );
         (await NextAsync()).Reply.SetResult(null);
-        Assert.Equal(Point(12), _copies.CurrentState.CompleteThrough);
+        Assert.Equal(Point(12), _cache.CurrentState.CompleteThrough);
     }
 
     [Fact]
@@ -114,12 +114,12 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     {
         (await NextAsync()).Reply.SetResult(CreateReply(10, requiresReset: true));
         var second = await NextAsync();
-        Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value(7), Timeline, Point(10), timeToLive: null));
         _time.Advance(Bound / 2);
         second.Reply.SetResult(null);
         (await NextAsync()).Reply.SetResult(null);
-        Assert.Equal(Bound / 2, _copies.Find("key").Age);
-        Assert.Equal(Point(10), _copies.CurrentState.CompleteThrough);
+        Assert.Equal(Bound / 2, _cache.Find("key").Age);
+        Assert.Equal(Point(10), _cache.CurrentState.CompleteThrough);
     }
 
     private static LogPosition Point(long sequence) => new(3, sequence);
@@ -134,7 +134,7 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         params ChangedKey[] changes
     ) =>
         new(
-            new InvalidationPage(History, [.. changes], Point(through), isComplete, requiresReset, age),
+            new InvalidationPage(Timeline, [.. changes], Point(through), isComplete, requiresReset, age),
             new InvalidationNumber(Process, 0)
         );
 

@@ -95,7 +95,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Writes_without_a_key_cause_no_further_expiry_rows()
+    public async Task Writes_without_a_key_cause_no_further_expiry_markers()
     {
         await AddAsync(Mark());
         for (int minute = 0; minute < 60; minute++)
@@ -117,16 +117,22 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     {
         await AddAsync(Mark());
         await PassAsync(TimeSpan.FromSeconds(2));
-        await AnnounceAsync(isContested: true);
+        await AnnounceAsync(isSplitBrain: true);
         LogPosition before = _store.State.Last;
         await PassAsync(TimeSpan.FromMinutes(20));
         Assert.Equal((1L, before), (_store.State.Idempotency.Count, _store.State.Last));
 
-        await AnnounceAsync(isContested: false);
+        await AnnounceAsync(isSplitBrain: false);
         await PassUntilAsync(() => _store.State.Idempotency.Count == 0, TimeSpan.FromMinutes(1));
 
-        Task AnnounceAsync(bool isContested) =>
-            _node.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView.Epoch + 1, IsContested = isContested });
+        Task AnnounceAsync(bool isSplitBrain) =>
+            _node.AnnounceAsync(
+                _node.KnownView! with
+                {
+                    Epoch = _node.KnownView.Epoch + 1,
+                    IsSplitBrain = isSplitBrain,
+                }
+            );
     }
 
     [Fact]
@@ -143,7 +149,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Internal_rows_are_invisible_to_clients()
+    public async Task System_keys_are_invisible_to_clients()
     {
         await AddAsync(Mark());
         await _node.WriteAsync(new Write("k", [1]));
@@ -162,10 +168,10 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         Assert.Equal(2, (await _node.PingAsync(write: false)).Keys);
 
         MasterView view = _node.KnownView!;
-        var request = new InvalidationRequest(view.Epoch, false, view.History, new LogPosition(view.Epoch, 1));
+        var request = new InvalidationRequest(view.Epoch, false, view.Timeline, new LogPosition(view.Epoch, 1));
         InvalidationPage told = (await _node.GetInvalidationsAsync(request)).Page!;
         Assert.Equal((true, false, _store.State.Applied), (told.IsComplete, told.RequiresReset, told.Through));
-        Assert.DoesNotContain(told.Changes, static change => InternalKeys.IsInternal(change.Key));
+        Assert.DoesNotContain(told.Changes, static change => SystemKeys.IsSystem(change.Key));
     }
 
     private void Start(NodeSettings? settings = null)
@@ -188,7 +194,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     {
         byte[] hash = new byte[32];
         hash[0] = (byte)++_marks;
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash);
+        return new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash);
     }
 
     private async Task<WriteResult> AddAsync(IdempotencyToken token)

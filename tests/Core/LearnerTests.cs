@@ -15,14 +15,14 @@ namespace Diststore.Core.Tests;
 /// <summary>A learner with a fake primary.</summary>
 public sealed class LearnerTests
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
 
     [Fact]
     public async Task A_restarted_sync_continues_after_the_last_page()
     {
         var time = new TestTime();
         var store = new MemoryStore(Guid.NewGuid(), time);
-        await store.StartSyncAsync(1, SyncKind.Full, History);
+        await store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));
         var transport = new FakePair();
@@ -35,7 +35,7 @@ public sealed class LearnerTests
             new Random(1),
             NullLogger<Node>.Instance
         );
-        transport.View = new MasterView(2, History, transport.Primary, node.Id, OtherInSync: false);
+        transport.View = new MasterView(2, Timeline, transport.Primary, node.Id, OtherInSync: false);
         transport.OnStart = _ => new SyncStartReply(SyncKind.Changes, null);
         transport.OnChanges = request =>
             request.Since == 1
@@ -60,7 +60,7 @@ public sealed class LearnerTests
     {
         var transport = new FakePair();
         var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
-        await store.StartSyncAsync(1, SyncKind.Full, History);
+        await store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));
         var node = new Node(
@@ -72,7 +72,7 @@ public sealed class LearnerTests
             new Random(1),
             NullLogger<Node>.Instance
         );
-        transport.View = new MasterView(2, History, transport.Primary, node.Id, OtherInSync: false);
+        transport.View = new MasterView(2, Timeline, transport.Primary, node.Id, OtherInSync: false);
         transport.OnStart = _ => new SyncStartReply(SyncKind.Changes, null);
 
         // The learner gets one page and repeats its request for the next one.

@@ -111,7 +111,7 @@ public sealed class ListingTests : IAsyncLifetime
                 })
         );
         ListResult first = await ListAsync(new ListQuery("y/", null, 1, Fields: ListFields.Count));
-        Assert.InRange(first.Count, 1, 16 * HeadScan.MaxRows);
+        Assert.InRange(first.Count, 1, 16 * HeaderScan.MaxRows);
         Assert.NotNull(first.Next);
         ListResult second = await ListAsync(new ListQuery("y/", first.Next, 1, Fields: ListFields.Count));
         Assert.Equal(

@@ -7,66 +7,66 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>Reads from copies, and their freshness.</summary>
+/// <summary>Reads from the local cache, and their freshness.</summary>
 public sealed class LocalCacheTests
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new();
-    private readonly LocalCache _copies;
+    private readonly LocalCache _cache;
 
     public LocalCacheTests()
     {
-        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
+        _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
         Follow(null, Point(10), requiresReset: true);
-        Assert.True(_copies.TryAdd(Value("key", 7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value("key", 7), Timeline, Point(10), timeToLive: null));
     }
 
     [Fact]
-    public void A_copy_is_served_with_its_age_and_position()
+    public void A_cached_entry_is_served_with_its_age_and_position()
     {
         _time.Advance(Second / 2);
-        LookupResult found = _copies.Find("key");
+        LookupResult found = _cache.Find("key");
         Assert.Equal((Point(7), Second / 2, Point(10)), (found.Entry!.Version, found.Age, found.CompleteThrough));
         Assert.True(found.Satisfies(default, Second));
         Assert.False(found.Satisfies(default, Second / 4));
         Assert.False(found.Satisfies(new ReadOptions { MinSequence = 11 }, Second));
-        Assert.False(_copies.Find("other").Satisfies(default, TimeSpan.MaxValue));
+        Assert.False(_cache.Find("other").Satisfies(default, TimeSpan.MaxValue));
     }
 
     [Fact]
-    public void Copies_are_not_fresher_than_the_upstream()
+    public void Cached_entries_are_not_fresher_than_the_upstream()
     {
         _time.Advance(Second);
-        _copies.Advance(
-            _copies.CurrentState,
-            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
+        _cache.Advance(
+            _cache.CurrentState,
+            new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time).Minus(Second / 4, _time)
         );
-        Assert.Equal(Second / 4, _copies.Find("key").Age);
+        Assert.Equal(Second / 4, _cache.Find("key").Age);
 
         // An older response changes nothing.
-        _copies.Advance(
-            _copies.CurrentState,
-            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
+        _cache.Advance(
+            _cache.CurrentState,
+            new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time).Minus(Second, _time)
         );
-        Assert.Equal(Second / 4, _copies.Find("key").Age);
+        Assert.Equal(Second / 4, _cache.Find("key").Age);
     }
 
     [Fact]
-    public void Changed_copies_are_removed_and_the_others_are_as_fresh_as_the_request()
+    public void Changed_cached_entries_are_removed_and_the_others_are_as_fresh_as_the_request()
     {
-        Assert.True(_copies.TryAdd(Value("other", 8), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value("other", 8), Timeline, Point(10), timeToLive: null));
         _time.Advance(Second);
         Follow(Point(10), Point(12), requiresReset: false, new ChangedKey("key", Point(12)));
-        Assert.Null(_copies.Find("key").Entry);
+        Assert.Null(_cache.Find("key").Entry);
         Assert.Equal(
             (Point(8), TimeSpan.Zero, Point(12)),
-            (_copies.Find("other").Entry!.Version, _copies.Find("other").Age, _copies.CurrentState.CompleteThrough)
+            (_cache.Find("other").Entry!.Version, _cache.Find("other").Age, _cache.CurrentState.CompleteThrough)
         );
-        Assert.False(_copies.TryAdd(Value("key", 7), History, Point(11), timeToLive: null)); // it arrives late
+        Assert.False(_cache.TryAdd(Value("key", 7), Timeline, Point(11), timeToLive: null)); // it arrives late
     }
 
     [Fact]
@@ -74,38 +74,38 @@ public sealed class LocalCacheTests
     {
         foreach ((string key, long sequence) in new[] { ("p/a", 8L), ("p/b", 10L), ("p/z", 8L), ("q", 8L) })
         {
-            Assert.True(_copies.TryAdd(Value(key, sequence), History, Point(10), timeToLive: null));
+            Assert.True(_cache.TryAdd(Value(key, sequence), Timeline, Point(10), timeToLive: null));
         }
 
-        await _copies.OnDeletedAsync(new DeletedKeys("p/", "p/y", Point(9)), Point(11));
-        Assert.Equal(["key", "p/b", "p/z", "q"], _copies.Keys.Order());
-        Assert.True(_copies.IsOutdated(Value("p/a", 9)));
-        Assert.False(_copies.TryAdd(Value("p/a", 9), History, Point(10), timeToLive: null));
-        Assert.True(_copies.TryAdd(Value("p/a", 10), History, Point(10), timeToLive: null));
+        await _cache.OnDeletedAsync(new DeletedKeys("p/", "p/y", Point(9)), Point(11));
+        Assert.Equal(["key", "p/b", "p/z", "q"], _cache.Keys.Order());
+        Assert.True(_cache.IsSuperseded(Value("p/a", 9)));
+        Assert.False(_cache.TryAdd(Value("p/a", 9), Timeline, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value("p/a", 10), Timeline, Point(10), timeToLive: null));
 
         // A limited number of deletes is remembered.
-        for (int i = 0; i < CopyAdmission.MaxDeletes; i++)
+        for (int i = 0; i < CacheAdmission.MaxDeletes; i++)
         {
-            Assert.True(_copies.IsOutdated(Value("p/a", 9)));
-            await _copies.OnDeletedAsync(new DeletedKeys($"other/{i}", null, Point(9)), Point(10));
+            Assert.True(_cache.IsSuperseded(Value("p/a", 9)));
+            await _cache.OnDeletedAsync(new DeletedKeys($"other/{i}", null, Point(9)), Point(10));
         }
 
-        Assert.False(_copies.IsOutdated(Value("p/a", 9)));
+        Assert.False(_cache.IsSuperseded(Value("p/a", 9)));
     }
 
     [Fact]
-    public async Task A_delete_that_the_poller_has_seen_scans_no_copies()
+    public async Task A_delete_that_the_poller_has_seen_scans_no_cached_entries()
     {
         // More than are checked before the scan yields.
-        var copies = new LocalCache(1 << 30, TimeSpan.FromMinutes(5), _time);
-        copies.Advance(
-            copies.CurrentState,
-            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
+        var cache = new LocalCache(1 << 30, TimeSpan.FromMinutes(5), _time);
+        cache.Advance(
+            cache.CurrentState,
+            new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
         for (int i = 0; i < 20_000; i++)
         {
-            Assert.True(copies.TryAdd(Value($"key{i}", 7), History, Point(10), timeToLive: null));
+            Assert.True(cache.TryAdd(Value($"key{i}", 7), Timeline, Point(10), timeToLive: null));
         }
 
         Assert.True(await EndsAtOnceAsync(Point(10)));
@@ -114,7 +114,7 @@ public sealed class LocalCacheTests
         // A scan that yields continues after this task of the scheduler.
         Task<bool> EndsAtOnceAsync(LogPosition last) =>
             Task.Factory.StartNew(
-                () => copies.OnDeletedAsync(new DeletedKeys("none", null, last), last).IsCompleted,
+                () => cache.OnDeletedAsync(new DeletedKeys("none", null, last), last).IsCompleted,
                 default,
                 TaskCreationOptions.None,
                 new NodeScheduler()
@@ -125,71 +125,71 @@ public sealed class LocalCacheTests
     public void An_incomplete_page_makes_nothing_fresher()
     {
         _time.Advance(Second);
-        _copies.Advance(
-            _copies.CurrentState,
-            new InvalidationPage(History, [], Point(11), IsComplete: false, RequiresReset: false, TimeSpan.Zero),
+        _cache.Advance(
+            _cache.CurrentState,
+            new InvalidationPage(Timeline, [], Point(11), IsComplete: false, RequiresReset: false, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
-        Assert.Equal((Second, Point(11)), (_copies.Find("key").Age, _copies.CurrentState.CompleteThrough));
+        Assert.Equal((Second, Point(11)), (_cache.Find("key").Age, _cache.CurrentState.CompleteThrough));
     }
 
     [Fact]
-    public void A_response_to_a_request_from_another_position_or_history_is_ignored()
+    public void A_response_to_a_request_from_another_position_or_timeline_is_ignored()
     {
         _time.Advance(Second);
         Follow(Point(9), Point(20), requiresReset: false);
         Follow(null, Point(20), requiresReset: true);
-        _copies.Advance(
-            _copies.CurrentState with
+        _cache.Advance(
+            _cache.CurrentState with
             {
-                History = Guid.NewGuid(),
+                Timeline = Guid.NewGuid(),
             },
-            new InvalidationPage(History, [], Point(20), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
+            new InvalidationPage(Timeline, [], Point(20), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
-        Assert.Equal((Second, Point(10)), (_copies.Find("key").Age, _copies.CurrentState.CompleteThrough));
-        Assert.NotNull(_copies.Find("key").Entry);
+        Assert.Equal((Second, Point(10)), (_cache.Find("key").Age, _cache.CurrentState.CompleteThrough));
+        Assert.NotNull(_cache.Find("key").Entry);
     }
 
     [Theory]
     [InlineData(true, false)]
     [InlineData(false, true)]
-    public void A_reset_and_another_history_remove_all_copies(bool requiresReset, bool another)
+    public void A_reset_and_another_timeline_remove_all_cached_entries(bool requiresReset, bool another)
     {
-        Guid history = another ? Guid.NewGuid() : History;
-        _copies.Advance(
-            _copies.CurrentState,
-            new InvalidationPage(history, [], Point(50), IsComplete: true, requiresReset, TimeSpan.Zero),
+        Guid timeline = another ? Guid.NewGuid() : Timeline;
+        _cache.Advance(
+            _cache.CurrentState,
+            new InvalidationPage(timeline, [], Point(50), IsComplete: true, requiresReset, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
-        Assert.Null(_copies.Find("key").Entry);
-        Assert.False(_copies.TryAdd(Value("key", 7), History, Point(49), timeToLive: null));
-        Assert.True(_copies.TryAdd(Value("key", 7), history, Point(50), timeToLive: null));
+        Assert.Null(_cache.Find("key").Entry);
+        Assert.False(_cache.TryAdd(Value("key", 7), Timeline, Point(49), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value("key", 7), timeline, Point(50), timeToLive: null));
     }
 
     [Fact]
     public void An_invalidation_removes_and_rejects_older_entries_and_changes_no_freshness()
     {
         _time.Advance(Second);
-        _copies.OnChanged(new ChangedKey("key", Point(15)));
-        Assert.Null(_copies.Find("key").Entry);
-        Assert.Equal((Second, Point(10)), (_copies.Find("key").Age, _copies.CurrentState.CompleteThrough));
-        Assert.False(_copies.TryAdd(Value("key", 7), History, Point(12), timeToLive: null));
-        Assert.True(_copies.IsOutdated(Value("key", 14)));
-        Assert.True(_copies.TryAdd(Value("key", 15), History, Point(15), timeToLive: null));
+        _cache.OnChanged(new ChangedKey("key", Point(15)));
+        Assert.Null(_cache.Find("key").Entry);
+        Assert.Equal((Second, Point(10)), (_cache.Find("key").Age, _cache.CurrentState.CompleteThrough));
+        Assert.False(_cache.TryAdd(Value("key", 7), Timeline, Point(12), timeToLive: null));
+        Assert.True(_cache.IsSuperseded(Value("key", 14)));
+        Assert.True(_cache.TryAdd(Value("key", 15), Timeline, Point(15), timeToLive: null));
     }
 
     [Fact]
     public void After_a_reset_nothing_is_served_or_kept_until_the_next_response()
     {
-        _copies.Clear();
+        _cache.Clear();
         Assert.Equal(
             (null, TimeSpan.MaxValue, null),
-            (_copies.Find("key").Entry, _copies.Find("key").Age, _copies.CurrentState.CompleteThrough)
+            (_cache.Find("key").Entry, _cache.Find("key").Age, _cache.CurrentState.CompleteThrough)
         );
-        Assert.False(_copies.TryAdd(Value("key", 7), History, Point(10), timeToLive: null));
+        Assert.False(_cache.TryAdd(Value("key", 7), Timeline, Point(10), timeToLive: null));
         Follow(null, Point(10), requiresReset: true);
-        Assert.True(_copies.TryAdd(Value("key", 7), History, Point(10), timeToLive: null));
+        Assert.True(_cache.TryAdd(Value("key", 7), Timeline, Point(10), timeToLive: null));
     }
 
     /// <summary>A look-up reads the clock in the middle. The test uses that to act like another thread.</summary>
@@ -200,26 +200,26 @@ public sealed class LocalCacheTests
     {
         _time.Advance(Second / 4);
         _time.OnceRead = forgets
-            ? _copies.Clear
+            ? _cache.Clear
             : () => Follow(Point(10), Point(12), requiresReset: false, new ChangedKey("key", Point(12)));
 
-        LookupResult found = _copies.Find("key");
+        LookupResult found = _cache.Find("key");
 
         Assert.Equal((Point(7), Second / 4, Point(10)), (found.Entry!.Version, found.Age, found.CompleteThrough));
-        Assert.Null(_copies.Find("key").Entry);
-        Assert.Equal(forgets ? null : Point(12), _copies.CurrentState.CompleteThrough);
+        Assert.Null(_cache.Find("key").Entry);
+        Assert.Equal(forgets ? null : Point(12), _cache.CurrentState.CompleteThrough);
     }
 
     [Fact]
     public void A_look_up_allocates_nothing()
     {
         string key = new(['k', 'e', 'y']);
-        Assert.NotNull(_copies.Find(key).Entry);
+        Assert.NotNull(_cache.Find(key).Entry);
         int found = 0;
         long before = GC.GetAllocatedBytesForCurrentThread();
         for (int i = 0; i < 1000; i++)
         {
-            found += _copies.Find(key).Entry is null ? 0 : 1;
+            found += _cache.Find(key).Entry is null ? 0 : 1;
         }
 
         Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
@@ -259,12 +259,12 @@ public sealed class LocalCacheTests
     private static Entry Value(string key, long sequence) => new(key, [1], null, Point(sequence));
 
     private void Follow(LogPosition? since, LogPosition through, bool requiresReset, params ChangedKey[] changes) =>
-        _copies.Advance(
-            _copies.CurrentState with
+        _cache.Advance(
+            _cache.CurrentState with
             {
                 CompleteThrough = since,
             },
-            new InvalidationPage(History, [.. changes], through, IsComplete: true, requiresReset, TimeSpan.Zero),
+            new InvalidationPage(Timeline, [.. changes], through, IsComplete: true, requiresReset, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
 }

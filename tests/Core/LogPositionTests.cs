@@ -64,7 +64,7 @@ public sealed class LogPositionTests
     }
 
     [Fact]
-    public void A_history_has_one_row_for_each_epoch_that_wrote()
+    public void An_epoch_history_has_one_start_for_each_epoch_that_wrote()
     {
         EpochHistory history = EpochHistory.Empty.With(1, 1).With(1, 5).With(4, 9).With(4, 10);
 
@@ -85,7 +85,11 @@ public sealed class LogPositionTests
     [InlineData(5, 12, false)]
     [InlineData(0, 1, false)]
     [InlineData(1, 0, false)]
-    public void A_position_is_in_a_history_if_its_epoch_has_its_sequence(long epoch, long sequence, bool expected)
+    public void A_position_is_in_an_epoch_history_if_its_epoch_has_its_sequence(
+        long epoch,
+        long sequence,
+        bool expected
+    )
     {
         EpochHistory history = EpochHistory.Empty.With(1, 1).With(4, 9);
 
@@ -93,7 +97,7 @@ public sealed class LogPositionTests
     }
 
     [Fact]
-    public void Only_the_beginning_is_in_an_empty_history()
+    public void Only_the_beginning_is_in_an_empty_epoch_history()
     {
         Assert.True(EpochHistory.Empty.Contains(LogPosition.Zero, LogPosition.Zero));
         Assert.False(EpochHistory.Empty.Contains(new LogPosition(1, 1), LogPosition.Zero));
@@ -130,7 +134,7 @@ public sealed class LogPositionTests
     }
 
     [Fact]
-    public void A_history_forgets_the_epochs_before_its_latest()
+    public void An_epoch_history_forgets_the_epochs_before_its_latest()
     {
         EpochHistory history = EpochHistory.Empty;
         for (int epoch = 1; epoch <= EpochHistory.MaxEpochs + 5; epoch++)
@@ -171,7 +175,7 @@ public sealed class LogPositionTests
 
     /// <summary>A forced election of a store with an unfinished sync begins its epochs anew.</summary>
     [Fact]
-    public void A_history_that_began_with_incomplete_data_lacks_what_was_before() =>
+    public void An_epoch_history_that_began_with_incomplete_data_lacks_what_was_before() =>
         Assert.Equal(
             LogPresence.Missing,
             EpochHistory.Empty.With(1009, 50).Find(new LogPosition(9, 40), new LogPosition(1009, 60))

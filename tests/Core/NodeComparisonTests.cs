@@ -61,7 +61,7 @@ public sealed class NodeComparisonTests
             0,
             false,
             null,
-            NodeRole.Copies,
+            NodeRole.Cache,
             Clock: DateTimeOffset.UnixEpoch.AddSeconds(seconds),
             FreeBytes: Plenty
         );

@@ -12,11 +12,11 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.Core.Tests;
 
 /// <summary>
-/// Multi-key reads at a node that is no master: it serves copies and fetches the other keys together.
+/// Multi-key reads at a node that is no master: it serves cached entries and fetches the other keys together.
 /// </summary>
 public sealed class NodeMultiGetTests : IAsyncLifetime
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     private readonly FakePair _pair = new();
@@ -46,20 +46,20 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             new Random(1),
             NullLogger<Node>.Instance
         );
-        _pair.View = new MasterView(2, History, _pair.Primary, null, OtherInSync: false);
+        _pair.View = new MasterView(2, Timeline, _pair.Primary, null, OtherInSync: false);
         _pair.OnFollow = _ =>
         {
             _isTold = true;
             return new InvalidationReply(
                 _pair.View,
-                new InvalidationPage(History, [], Point(1), IsComplete: true, RequiresReset: false, TimeSpan.Zero)
+                new InvalidationPage(Timeline, [], Point(1), IsComplete: true, RequiresReset: false, TimeSpan.Zero)
             );
         };
         _pair.OnFetch = Fetched;
         _node.Start();
         await Eventually.TrueAsync(() => Volatile.Read(ref _isTold));
 
-        // The node keeps copies as soon as it has applied the first response.
+        // The node caches entries as soon as it has applied the first response.
         Put("first", 1);
         using var deadline = new CancellationTokenSource(Deadline);
         while (!(await _node.GetAsync("first")).IsStored)
@@ -144,9 +144,9 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_copy_with_an_unknown_expiry_is_fetched_from_the_primary()
+    public async Task A_cached_entry_with_an_unknown_expiry_is_fetched_from_the_primary()
     {
-        // Like a copy on the node that wrote the entry.
+        // Like a cached entry on the node that wrote it.
         Put("a", 1, timeToLive: TimeSpan.FromHours(1), isTold: false);
         Assert.True((await _node.GetAsync("a")).IsStored);
         Assert.Equal(Forwarding.None, (await _node.GetAsync("a")).Forwarding);
@@ -309,7 +309,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             _pair.OnFollow = _ => new InvalidationReply(
                 _pair.View,
                 new InvalidationPage(
-                    History,
+                    Timeline,
                     [new ChangedKey("p/1", Point(2))],
                     Point(2),
                     IsComplete: true,
@@ -442,9 +442,9 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
                     ? TimeSpan.Parse(timeToLive, null)
                     : null,
                 CompleteThrough: Point(1),
-                History: History
+                Timeline: Timeline
             )
-            : new FetchReply(FetchStatus.NotFound, CompleteThrough: Point(1), History: History);
+            : new FetchReply(FetchStatus.NotFound, CompleteThrough: Point(1), Timeline: Timeline);
 
     private async Task<MultiGetResult> ReadAsync(ReadOptions options, params string[] keys)
     {

@@ -40,7 +40,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
 
         Assert.True(
             Stopwatch.GetElapsedTime(began) > TimeSpan.FromSeconds(1),
-            $"three questions within {Stopwatch.GetElapsedTime(began)}"
+            $"three requests within {Stopwatch.GetElapsedTime(began)}"
         );
     }
 
@@ -64,14 +64,14 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
     {
         Node node = Start(minInSync: 1);
         await WriteAsync(node, "first", 1);
-        (_, int heads, int entries) = _store.Reads;
+        (_, int headers, int entries) = _store.Reads;
 
         WriteResult[] results = await Task.WhenAll(
             Enumerable.Range(0, 500).Select(i => WriteAsync(node, $"key-{i}", 1))
         );
 
         Assert.All(results, static result => Assert.Equal(WriteOutcome.Created, result.Outcome));
-        Assert.InRange(_store.Reads.Heads - heads, 1, 100);
+        Assert.InRange(_store.Reads.Headers - headers, 1, 100);
         Assert.Equal(entries, _store.Reads.Entries);
     }
 

@@ -6,11 +6,11 @@ namespace Diststore.Core.Tests;
 
 public sealed class RecentChangesTests
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
 
     private readonly RecentChanges _changes = new();
 
-    public RecentChangesTests() => _changes.Reset(History, new LogPosition(1, 100));
+    public RecentChangesTests() => _changes.Reset(Timeline, new LogPosition(1, 100));
 
     [Fact]
     public void Changes_are_returned_from_any_position_within()
@@ -32,7 +32,7 @@ public sealed class RecentChangesTests
         Assert.Equal([101, 102, 103], After(100));
 
         _changes.Add(Batch(106, 107));
-        Assert.Equal((History, new LogPosition(1, 107)), (_changes.History, _changes.End));
+        Assert.Equal((Timeline, new LogPosition(1, 107)), (_changes.Timeline, _changes.End));
         Assert.True(PageAfter(103).RequiresReset);
         Assert.Empty(After(107));
     }
@@ -74,7 +74,7 @@ public sealed class RecentChangesTests
             all.AddRange(page.Changes);
         }
 
-        Assert.Equal((History, _changes.End, false), (page.History, page.Through, page.RequiresReset));
+        Assert.Equal((Timeline, _changes.End, false), (page.Timeline, page.Through, page.RequiresReset));
         Assert.Equal(Enumerable.Range(101, Count).Select(static i => Change(i)), all.Concat(page.Changes));
     }
 

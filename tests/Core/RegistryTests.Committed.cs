@@ -27,7 +27,7 @@ public sealed partial class RegistryTests
             await RoundWithChecksAsync();
         }
 
-        Assert.Equal(new CommittedLog(view.History, new LogPosition(5, 120), last), _nodes.Committed);
+        Assert.Equal(new CommittedLog(view.Timeline, new LogPosition(5, 120), last), _nodes.Committed);
         Assert.InRange(_nodes.Changes - changes, 0, 1);
         changes = _nodes.Changes;
         for (int i = 0; i < 120; i++)
@@ -80,7 +80,7 @@ public sealed partial class RegistryTests
     {
         await ReturnOlderAsync();
         FakeNode a = _nodes.Add("a", keys: 20, _nodes.View!.Primary.StoreId);
-        a.History = _nodes.View.History;
+        a.Timeline = _nodes.View.Timeline;
         OperatorReply refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
         Assert.Contains("a was in sync and answers", refused.Detail, StringComparison.Ordinal);
 
@@ -94,7 +94,7 @@ public sealed partial class RegistryTests
         FakeNode a = _nodes.Add("a", keys: 20),
             b = _nodes.Add("b", keys: 20);
         MasterView view = _nodes.Store(a, b, inSync: true);
-        b.History = view.History;
+        b.Timeline = view.Timeline;
         _nodes.Committed = CommittedAt(view, 21);
         Assert.Equal(view, await _registry.HandOverAsync(view.Epoch, a.Id, 20));
         _nodes.Committed = CommittedAt(view, 20);
@@ -108,7 +108,7 @@ public sealed partial class RegistryTests
         _nodes.Committed = CommittedAt(view, 20);
         _nodes.Remove("a");
         FakeNode older = _nodes.Add("b", keys: 17, view.Other!.StoreId);
-        older.History = view.History;
+        older.Timeline = view.Timeline;
         for (int i = 0; i < 30; i++)
         {
             await RoundAsync();
@@ -125,5 +125,5 @@ public sealed partial class RegistryTests
     }
 
     private CommittedLog CommittedAt(MasterView view, long sequence) =>
-        new(view.History, new LogPosition(1, sequence), _time.GetUtcNow());
+        new(view.Timeline, new LogPosition(1, sequence), _time.GetUtcNow());
 }

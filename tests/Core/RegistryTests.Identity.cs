@@ -26,7 +26,7 @@ public sealed partial class RegistryTests
 
         FakeNode c = _nodes.Add("c");
         await RoundAsync();
-        Assert.Equal((c.Id, false), (_nodes.View!.Other, _nodes.View.IsContested));
+        Assert.Equal((c.Id, false), (_nodes.View!.Other, _nodes.View.IsSplitBrain));
     }
 
     [Fact]
@@ -111,13 +111,13 @@ public sealed partial class RegistryTests
 
         await RoundAsync();
         Assert.Equal(
-            (a.Id, lost.History, _nodes.Cluster),
-            (_nodes.View!.Primary, _nodes.View.History, _nodes.View.ClusterIdentity)
+            (a.Id, lost.Timeline, _nodes.Cluster),
+            (_nodes.View!.Primary, _nodes.View.Timeline, _nodes.View.ClusterIdentity)
         );
     }
 
     [Fact]
-    public async Task Conflicting_histories_of_one_cluster_wait_for_an_operator()
+    public async Task Conflicting_timelines_of_one_cluster_wait_for_an_operator()
     {
         FakeNode a = _nodes.Add("a", keys: 1);
         _nodes.Store(a, null, inSync: false);
@@ -131,12 +131,12 @@ public sealed partial class RegistryTests
             ClusterIdentity: _nodes.Cluster
         );
         await RoundAsync();
-        Assert.True(_nodes.View!.IsContested);
+        Assert.True(_nodes.View!.IsSplitBrain);
 
         Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
         Assert.Equal(
             (b.Id, false, _nodes.Cluster),
-            (_nodes.View.Primary, _nodes.View.IsContested, _nodes.View.ClusterIdentity)
+            (_nodes.View.Primary, _nodes.View.IsSplitBrain, _nodes.View.ClusterIdentity)
         );
     }
 
@@ -146,7 +146,7 @@ public sealed partial class RegistryTests
     {
         FakeNode a = _nodes.Add("a");
         StoreState damaged = StoreState.Empty with { Applied = new LogPosition(1, 1), Entries = 1 };
-        a.Kept =
+        a.Quarantined =
         [
             QuarantinedStore.Of(
                 QuarantineReason.Damaged,

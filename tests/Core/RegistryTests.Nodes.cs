@@ -37,7 +37,7 @@ public sealed partial class RegistryTests
 
         public bool HasSteppedDown { get; set; }
 
-        public Guid History { get; set; }
+        public Guid Timeline { get; set; }
 
         public Guid Cluster { get; set; }
 
@@ -47,7 +47,7 @@ public sealed partial class RegistryTests
 
         public MasterId[]? Reached { get; set; }
 
-        public QuarantinedStore[]? Kept { get; set; }
+        public QuarantinedStore[]? Quarantined { get; set; }
 
         public long Floor { get; set; }
 
@@ -82,12 +82,12 @@ public sealed partial class RegistryTests
                     Role,
                     IsLeaving,
                     new LearnerReport(PagesTaken, HasBeenIntact, SyncsFully, IsStreaming),
-                    History,
+                    Timeline,
                     SyncsFrom,
                     Floor,
                     HasSteppedDown: HasSteppedDown,
                     ClusterIdentity: Cluster,
-                    QuarantinedStores: Kept,
+                    QuarantinedStores: Quarantined,
                     Committed: Committed,
                     IsEligible: IsEligible,
                     Reached: Reached

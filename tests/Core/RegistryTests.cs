@@ -148,7 +148,7 @@ public sealed partial class RegistryTests
 
         await _registry.TickAsync();
 
-        Assert.Equal(lost.History, _nodes.View?.History);
+        Assert.Equal(lost.Timeline, _nodes.View?.Timeline);
         Assert.True(_nodes.View!.Epoch >= lost.Epoch + 11_000); // beyond an unseen restart of all masters
     }
 
@@ -192,7 +192,7 @@ public sealed partial class RegistryTests
 
         Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
         Assert.Equal(b.Id, _nodes.View!.Primary);
-        Assert.NotEqual(lost.History, _nodes.View.History);
+        Assert.NotEqual(lost.Timeline, _nodes.View.Timeline);
         Assert.True(_nodes.View.Epoch >= lost.Epoch + 11_000); // beyond an unseen restart of all masters
     }
 

@@ -23,9 +23,9 @@ public sealed class SecondaryClockTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        var history = Guid.NewGuid();
+        var timeline = Guid.NewGuid();
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        await store.StartSyncAsync(1, SyncKind.Full, history);
+        await store.StartSyncAsync(1, SyncKind.Full, timeline);
         var entry = new Entry("key", [1], null, new LogPosition(1, 1), (_time.GetUtcNow() + Ahead).AddSeconds(Seconds));
         await store.WritePageAsync(1, null, new KeyPage([entry], HasMore: false, entry.Version, 0));
         await store.WriteChangesAsync(
@@ -33,7 +33,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
             new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0)
         );
         _node = new Node(_settings, store, _pair, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
-        _pair.View = new MasterView(2, history, _pair.Primary, _node.Id, OtherInSync: true);
+        _pair.View = new MasterView(2, timeline, _pair.Primary, _node.Id, OtherInSync: true);
         _pair.OnFetch = _ => new FetchReply(FetchStatus.NotFound);
     }
 
@@ -87,7 +87,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
             hasPolled |= request.IsMaster;
             DateTimeOffset? clock = sendsClock ? _time.GetUtcNow() + Ahead : null; // each poll gets the current time
             var page = new InvalidationPage(
-                _pair.View!.History,
+                _pair.View!.Timeline,
                 [],
                 new LogPosition(1, 1),
                 IsComplete: true,

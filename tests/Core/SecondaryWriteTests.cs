@@ -23,9 +23,9 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        var history = Guid.NewGuid();
+        var timeline = Guid.NewGuid();
         LogPosition start = new(1, 1);
-        await _store.StartSyncAsync(1, SyncKind.Full, history);
+        await _store.StartSyncAsync(1, SyncKind.Full, timeline);
         await _store.WriteChangesAsync(
             1,
             new ChangePage([], 1, IsComplete: true, start, new EpochHistory([new EpochStart(1, 1)]), 0)
@@ -44,14 +44,14 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
             new Random(1),
             NullLogger<Node>.Instance
         );
-        MasterView view = _pair.View = new MasterView(2, history, _pair.Primary, _node.Id, OtherInSync: true);
+        MasterView view = _pair.View = new MasterView(2, timeline, _pair.Primary, _node.Id, OtherInSync: true);
         bool hasPolled = false;
         _pair.OnFollow = request =>
         {
             hasPolled |= request.IsMaster;
             return new InvalidationReply(
                 view,
-                new InvalidationPage(history, [], start, IsComplete: true, RequiresReset: false, TimeSpan.Zero)
+                new InvalidationPage(timeline, [], start, IsComplete: true, RequiresReset: false, TimeSpan.Zero)
             );
         };
         _node.Start();

@@ -101,7 +101,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
     {
         await _node.StopAsync();
         Start();
-        _time.Advance(ReadLease.DurationAtAcknowledger);
+        _time.Advance(ReadLease.DurationAtReplica);
         Assert.True((await WriteAsync(token: null)).IsAcknowledged);
     }
 
@@ -143,7 +143,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
     {
         byte[] hash = new byte[32];
         BinaryPrimitives.WriteInt32LittleEndian(hash, ++_writes);
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash, IdempotencyToken.MaxShortLifetime);
+        return new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, IdempotencyToken.MaxShortLifetime);
     }
 
     private void Start()

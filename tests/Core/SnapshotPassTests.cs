@@ -82,7 +82,7 @@ public sealed class SnapshotPassTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_pass_returns_every_key_once_and_ends_with_a_plain_token()
+    public async Task A_pass_returns_every_key_once_and_ends_with_a_plain_resume_token()
     {
         for (int i = 0; i < 6; i++)
         {

@@ -22,14 +22,14 @@ public sealed class StrongReadTests : IAsyncLifetime
     private readonly TestTime _time = new();
     private readonly FakePair _pair = new();
     private readonly ConcurrentQueue<TaskCompletionSource<MasterReply>> _asked = new();
-    private readonly Guid _history = Guid.NewGuid();
+    private readonly Guid _timeline = Guid.NewGuid();
     private Node _node = null!;
     private volatile bool _isHeld; // the tests give the answers of the secondary
 
     public async Task InitializeAsync()
     {
         var entry = new Entry("key", [1], null, new LogPosition(1, 1));
-        await _store.StartSyncAsync(1, SyncKind.Full, _history);
+        await _store.StartSyncAsync(1, SyncKind.Full, _timeline);
         await _store.WritePageAsync(1, null, new KeyPage([entry], HasMore: false, entry.Version, 0));
         await _store.WriteChangesAsync(
             1,
@@ -54,7 +54,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
-    public async Task Under_the_lease_a_read_does_not_wait()
+    public async Task Under_the_read_lease_a_read_does_not_wait()
     {
         await StartAsync(withSecondary: true);
         _time.Advance(ReadLease.Duration - TimeSpan.FromTicks(1));
@@ -69,7 +69,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Reads_renew_the_lease_once_and_it_counts_from_the_question()
+    public async Task Reads_renew_the_read_lease_once_and_it_counts_from_the_request()
     {
         await StartAsync(withSecondary: true);
         _time.Advance(ReadLease.Duration / 2);
@@ -78,7 +78,7 @@ public sealed class StrongReadTests : IAsyncLifetime
         TaskCompletionSource<MasterReply> renewal = await AskedAsync();
         Assert.Empty(_asked);
 
-        // The first lease has ended, so this read waits for the renewal. The late reply must not answer it.
+        // The first read lease has ended, so this read waits for the renewal. The late reply must not answer it.
         _time.Advance(ReadLease.Duration);
         Task<ReadResult> read = _node.GetAsync("key", Strong).AsTask();
         renewal.SetResult(new MasterReply(true, null));
@@ -90,7 +90,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_lease_ends_with_the_view()
+    public async Task The_read_lease_ends_with_the_view()
     {
         await StartAsync(withSecondary: true);
 
@@ -100,7 +100,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_refusal_of_a_write_does_not_rest_on_the_lease()
+    public async Task The_refusal_of_a_write_does_not_rest_on_the_read_lease()
     {
         await StartAsync(withSecondary: true);
 
@@ -115,9 +115,9 @@ public sealed class StrongReadTests : IAsyncLifetime
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_new_primary_waits_for_a_lease_that_it_may_have_granted(bool hasRestarted)
+    public async Task A_new_primary_waits_for_a_read_lease_that_it_may_have_granted(bool hasRestarted)
     {
-        var asSecondary = new MasterView(2, _history, _pair.Primary, _node.Id, OtherInSync: true);
+        var asSecondary = new MasterView(2, _timeline, _pair.Primary, _node.Id, OtherInSync: true);
         if (hasRestarted)
         {
             await _store.AdoptAsync(asSecondary, asPrimary: false);
@@ -129,7 +129,7 @@ public sealed class StrongReadTests : IAsyncLifetime
             Assert.True((await _node.ConfirmEpochAsync(new ConfirmRequest(asSecondary, _node.Id))).Granted);
         }
 
-        await _node.AnnounceAsync(new MasterView(3, _history, _node.Id, Other: null, OtherInSync: false));
+        await _node.AnnounceAsync(new MasterView(3, _timeline, _node.Id, Other: null, OtherInSync: false));
         await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
         Task<WriteResult> write = _node.WriteAsync(new Write("key", [2])).AsTask();
         Task<BackupStart> backup = ((IPeer)_node).StartBackupAsync();
@@ -140,7 +140,7 @@ public sealed class StrongReadTests : IAsyncLifetime
             new PrefixDeleteRequest(3, "none", null, Limit: 1)
         );
         Assert.Equal(WriteOutcome.NotPrimary, delete.Status);
-        await _time.FireAsync(ReadLease.DurationAtAcknowledger + TimeSpan.FromMilliseconds(1));
+        await _time.FireAsync(ReadLease.DurationAtReplica + TimeSpan.FromMilliseconds(1));
         Assert.True((await write.WaitAsync(Deadline)).IsAcknowledged);
         Assert.NotEqual(Guid.Empty, (await backup.WaitAsync(Deadline)).Id);
     }
@@ -182,7 +182,7 @@ public sealed class StrongReadTests : IAsyncLifetime
         _pair.OnFetch = _ => new FetchReply(FetchStatus.Found, newer, CompleteThrough: newer.Version);
         _store.BeforeTryRead = () =>
         {
-            _pair.View = new MasterView(3, _history, _pair.Primary, _node.Id, OtherInSync: false);
+            _pair.View = new MasterView(3, _timeline, _pair.Primary, _node.Id, OtherInSync: false);
             _ = _node.AnnounceAsync(_pair.View);
             Assert.True(SpinWait.SpinUntil(() => _node.Role == NodeRole.Learner, Deadline));
         };
@@ -219,14 +219,14 @@ public sealed class StrongReadTests : IAsyncLifetime
     {
         _pair.View = new MasterView(
             2,
-            _history,
+            _timeline,
             _node.Id,
             withSecondary ? _pair.Primary : null,
             OtherInSync: withSecondary
         );
         _node.Start();
 
-        // The primary then has a lease, and its data is fresh enough for an hour.
+        // The primary then has a read lease, and its data is fresh enough for an hour.
         await Eventually.TrueAsync(AnswersAsPrimaryAsync);
         _isHeld = true;
     }

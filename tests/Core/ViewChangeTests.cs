@@ -37,7 +37,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
     public Task DisposeAsync() => _node.StopAsync();
 
     [Fact]
-    public async Task A_view_of_another_history_is_not_adopted_before_the_node_has_started()
+    public async Task A_view_of_another_timeline_is_not_adopted_before_the_node_has_started()
     {
         var store = new FailingStore();
         var transport = new OneNode();
@@ -58,7 +58,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await first.StopAsync();
 
         Node second = Make();
-        await second.AnnounceAsync(remembered with { Epoch = remembered.Epoch + 1, History = Guid.NewGuid() });
+        await second.AnnounceAsync(remembered with { Epoch = remembered.Epoch + 1, Timeline = Guid.NewGuid() });
 
         Assert.Equal(remembered, store.State.View);
         Assert.NotNull(second.NotReadyReason);
@@ -106,27 +106,27 @@ public sealed class ViewChangeTests : IAsyncLifetime
             await _node.WriteAsync(new Write(key, new byte[600_000]));
         }
 
-        TaskCompletionSource first = _store.HeadGate = new TaskCompletionSource(
+        TaskCompletionSource first = _store.HeaderGate = new TaskCompletionSource(
             TaskCreationOptions.RunContinuationsAsynchronously
         );
         MasterView view = _node.KnownView!;
-        int reads = _store.Reads.Heads;
+        int reads = _store.Reads.Headers;
         Task<WriteReply> WriteAsync(Write write) =>
             _node.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([write], [])));
         Task<WriteReply> earlier = WriteAsync(new Write("first", [2]));
-        await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 1);
+        await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 1);
         Task<WriteReply>[] touches =
         [
             .. keys.Select(key =>
                 WriteAsync(new Write(key, null, TimeToLive: TimeSpan.FromHours(1), Kind: WriteKind.Touch))
             ),
         ];
-        TaskCompletionSource second = _store.HeadGate = new TaskCompletionSource(
+        TaskCompletionSource second = _store.HeaderGate = new TaskCompletionSource(
             TaskCreationOptions.RunContinuationsAsynchronously
         );
         first.SetResult();
         await earlier;
-        await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 2);
+        await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 2);
 
         var successor = new MasterId("b", Guid.NewGuid(), Guid.NewGuid());
         await _node.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });

@@ -13,7 +13,7 @@ public sealed class VoterTests
     [Fact]
     public async Task A_voter_that_cannot_write_its_state_does_not_vote_until_it_can()
     {
-        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>
+        ProposalOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>
         {
             var world = new World();
             var voter = new Voter(
@@ -26,16 +26,16 @@ public sealed class VoterTests
             world.IsFull = false;
             return (await voter.ChangeAsync(ChangeOf(await voter.GetAsync()))).Outcome;
         });
-        Assert.Equal(ChangeOutcome.Done, outcome);
+        Assert.Equal(ProposalOutcome.Done, outcome);
     }
 
     [Fact]
     public async Task A_first_view_that_was_decided_in_a_lost_register_is_not_stored_in_the_next_one()
     {
-        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>
+        ProposalOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>
             (await VoterOf(seed: 2).ChangeAsync(ChangeOf(await VoterOf(seed: 1).GetAsync()))).Outcome
         );
-        Assert.NotEqual(ChangeOutcome.Done, outcome);
+        Assert.NotEqual(ProposalOutcome.Done, outcome);
 
         static Voter VoterOf(int seed) =>
             new(

@@ -25,7 +25,7 @@ public sealed class AccessTests : IDisposable
                 $"--Diststore:Multicast:Port={_ports[3]}",
                 "--Diststore:Node:Name=guarded",
                 $"--Diststore:Security:TokensFile={TokensFile}",
-                "--Diststore:Copies:MaxStaleness=00:00:00.05", // a node's first local-only entry waits that long
+                "--Diststore:LocalCache:MaxStaleness=00:00:00.05", // a node's first local-only entry waits that long
             ]
         );
     }
@@ -39,7 +39,7 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact, Trait("Category", "nightly")]
-    public async Task A_token_allows_the_same_at_a_node_and_at_a_gateway()
+    public async Task An_access_token_allows_the_same_at_a_node_and_at_a_gateway()
     {
         using ChildProcess gateway = StartGateway($"--Diststore:Security:TokensFile={TokensFile}");
         foreach (
@@ -68,10 +68,10 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact, Trait("Category", "long")]
-    public async Task A_gateway_without_tokens_warns_if_the_nodes_have_some()
+    public async Task A_gateway_without_access_tokens_warns_if_the_nodes_have_some()
     {
         using ChildProcess gateway = StartGateway();
-        await WaitForLineAsync(gateway, "it requires no token, but these nodes do: guarded.");
+        await WaitForLineAsync(gateway, "it requires no access token, but these nodes do: guarded.");
         await Eventually.TrueAsync(
             async () =>
             {
@@ -81,7 +81,10 @@ public sealed class AccessTests : IDisposable
                 );
                 return
                     code == 1
-                    && said.Contains(": it requires no token, but these nodes do: guarded", StringComparison.Ordinal)
+                    && said.Contains(
+                        ": it requires no access token, but these nodes do: guarded",
+                        StringComparison.Ordinal
+                    )
                     ? null
                     : $"{code} {said}";
             },
@@ -89,11 +92,11 @@ public sealed class AccessTests : IDisposable
             () => gateway.Tail()
         );
 
-        // The gateway lets everyone pass, but nodes check the tokens of operators themselves.
+        // The gateway lets everyone pass, but nodes check the access tokens of operators themselves.
         using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
         Answer refused = await http.SendAsync(HttpMethod.Post, "/v1/cluster/step-down?node=guarded");
         Assert.Equal(403, refused.Status);
-        Assert.Contains("the nodes do not accept this token", refused.Text, StringComparison.Ordinal);
+        Assert.Contains("the nodes do not accept this access token", refused.Text, StringComparison.Ordinal);
     }
 
     private ChildProcess StartGateway(params string[] arguments) =>

@@ -196,7 +196,7 @@ public sealed class BackupTests
         Assert.True(keys.Count > backup.AcknowledgedWrites.Length / 2, $"{keys.Count} keys; {at}");
     }
 
-    // Clients may still have ids and versions from after the backup. The new history must not reuse them.
+    // Clients may still have ids and versions from after the backup. The new timeline must not reuse them.
     private static async Task CheckLostWritesAsync(ProcessCluster cluster, Backup backup, string at)
     {
         foreach (SiloProcess node in cluster.Nodes)

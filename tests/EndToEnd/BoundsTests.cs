@@ -12,7 +12,7 @@ public sealed class BoundsTests
     [
         "Http:Port",
         "Redis:Port",
-        "Redis:CopiesPort",
+        "Redis:LocalCachePort",
         "Silo:Port",
         "Silo:GatewayPort",
         "Cluster:Port",

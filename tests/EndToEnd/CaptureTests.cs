@@ -44,7 +44,7 @@ public sealed class CaptureTests : IDisposable
             () => tcpdump.Tail()
         );
 
-        // Each node forwards a write or gets it from the primary, and the third one fetches copies.
+        // Each node forwards a write or gets it from the primary, and the third one fills its local cache.
         string key = RandomNumberGenerator.GetHexString(40),
             value = RandomNumberGenerator.GetHexString(40);
         await cluster[1].Http.PutUntilDoneAsync("first", "value", cluster.Tails);

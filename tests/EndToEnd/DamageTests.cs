@@ -14,7 +14,7 @@ public sealed class DamageTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     [SkippableFact]
-    public async Task When_a_sync_finds_damage_of_the_last_master_its_data_is_kept_and_no_node_replaces_it()
+    public async Task When_a_sync_finds_damage_of_the_last_master_its_data_is_quarantined_and_no_node_replaces_it()
     {
         await using ProcessCluster cluster = await StartAsync();
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
@@ -31,7 +31,11 @@ public sealed class DamageTests
         await learner.WaitForLogAsync("Full, from");
         await alone.WaitForLogAsync("is repaired without");
         Assert.NotEmpty(
-            Directory.EnumerateFiles(Path.Combine(cluster.DataOf(alone), "kept"), "*.sst", SearchOption.AllDirectories)
+            Directory.EnumerateFiles(
+                Path.Combine(cluster.DataOf(alone), "quarantine"),
+                "*.sst",
+                SearchOption.AllDirectories
+            )
         );
 
         // The learner has a part of the data, the other node none. They must return neither a value nor 404.
@@ -70,7 +74,7 @@ public sealed class DamageTests
         SiloProcess other = cluster[view.Primary!];
         Damage.FlipBytes(cluster.DataOf(damaged));
 
-        // If the engine merges tables just now, the node finds the damage first. Then the other master may give the
+        // If RocksDB merges tables just now, the node finds the damage first. Then the other master may give the
         // backup.
         Answer? broken = await other.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup").OrNothingAsync();
         Assert.True(

@@ -37,7 +37,7 @@ public sealed partial class DemoTests
         string[] lines = await Eventually.GetAsync<string[]>(
             () =>
             {
-                Assert.False(demo.HasExited, $"it ended; output:\n{demo.Output}");
+                Assert.False(demo.HasExited, $"it exited; output:\n{demo.Output}");
                 string[] found = [.. CurlLine().Matches(demo.Output).Select(static match => match.Value.Trim())];
                 return Task.FromResult<(string[]?, string?)>(
                     found.Length >= 3 ? (found, null) : (null, $"{found.Length} curl lines")

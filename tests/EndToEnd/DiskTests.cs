@@ -57,7 +57,7 @@ public sealed class DiskTests
     }
 
     [Fact, Trait("Category", "nightly")]
-    public async Task The_last_master_keeps_its_damaged_data_and_refuses_writes()
+    public async Task The_last_master_quarantines_its_damaged_data_and_refuses_writes()
     {
         using var silo = new OneSilo(Damage.SmallCache);
         using ChildProcess process = await silo.StartAsync();
@@ -86,7 +86,7 @@ public sealed class DiskTests
         using ChildProcess again = silo.Start();
         await RefusesAsync(silo, again);
         Assert.NotEmpty(
-            Directory.EnumerateFiles(Path.Combine(silo.Data, "kept"), "*.sst", SearchOption.AllDirectories)
+            Directory.EnumerateFiles(Path.Combine(silo.Data, "quarantine"), "*.sst", SearchOption.AllDirectories)
         );
     }
 
@@ -127,7 +127,7 @@ public sealed class DiskTests
     }
 
     [Fact, Trait("Category", "long")]
-    public async Task A_folder_of_another_cluster_is_refused_and_one_with_a_torn_log_is_kept()
+    public async Task A_folder_of_another_cluster_is_refused_and_one_with_a_torn_log_is_quarantined()
     {
         using var silo = new OneSilo();
         using (ChildProcess process = await silo.StartAsync())

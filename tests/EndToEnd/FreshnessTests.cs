@@ -15,7 +15,7 @@ public sealed class FreshnessTests(ITestOutputHelper output)
 {
     private const int Nodes = 10;
 
-    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of Copies:MaxStaleness
+    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of LocalCache:MaxStaleness
     private static readonly TimeSpan Fresh = TimeSpan.FromMilliseconds(10);
 
     [SkippableFact]

@@ -9,7 +9,7 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// No read from a gateway's copies is older than the bound, even if the gateway or the node that it follows is
+/// No read from a gateway's cache is older than the bound, even if the gateway or the node that it follows is
 /// disturbed. <c>DISTSTORE_FRESHNESS_SECONDS</c> sets a longer run.
 /// </summary>
 [Trait("Category", "nightly")]
@@ -17,7 +17,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
 {
     private const string Name = "door";
 
-    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of Copies:MaxStaleness
+    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of LocalCache:MaxStaleness
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(3);
 
     private readonly NumberedKey _key = new();
@@ -46,7 +46,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// With a delay of 400 ms, invalidations arrive before the copies are too old. With 1.5 s they never do.
+    /// With a delay of 400 ms, invalidations arrive before cached entries are too old. With 1.5 s they never do.
     /// </summary>
     [SkippableFact]
     public async Task When_every_message_to_it_is_late()
@@ -107,7 +107,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
         await _key.WriteAsync(cluster);
         await cluster.WaitForTwoMastersAsync(cluster.Running.First(), Eventually.Timeout);
         await Eventually.TrueAsync(
-            async () => await ReadAsync(gateway) is { Node: Name } ? null : "the gateway answers from no copy",
+            async () => await ReadAsync(gateway) is { Node: Name } ? null : "the gateway does not use its cache",
             Eventually.Timeout,
             cluster.Tails
         );
@@ -130,7 +130,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
         output.WriteLine(
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"{what}: {_key.Writes} writes, {_reads.Count} reads, {hits} of them from the gateway's copies; "
+                $"{what}: {_key.Writes} writes, {_reads.Count} reads, {hits} of them from the gateway's cache; "
                     + $"the oldest showed what had been superseded for {oldest.TotalMilliseconds:0} ms"
             )
         );
@@ -140,7 +140,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
         );
         Assert.True(
             hits > _reads.Count / 2,
-            $"{what}: only {hits} of {_reads.Count} reads were answered from copies\n{gateway.Process.Tail()}"
+            $"{what}: only {hits} of {_reads.Count} reads were answered from the cache\n{gateway.Process.Tail()}"
         );
     }
 

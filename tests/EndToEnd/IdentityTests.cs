@@ -104,7 +104,7 @@ public sealed class IdentityTests : IAsyncLifetime
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task A_node_with_data_of_another_cluster_ends_with_a_sentence_and_its_data_can_be_made_the_clusters()
+    public async Task A_node_with_data_of_another_cluster_exits_with_a_sentence_and_its_data_can_be_made_the_clusters()
     {
         SiloProcess first = Node(1, joined: true);
         first.Start();

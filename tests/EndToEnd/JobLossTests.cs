@@ -9,7 +9,7 @@ namespace Diststore.EndToEnd.Tests;
 /// <summary>
 /// Runs producers and workers of a job queue at each of three nodes, while nodes are killed and paused. Every job whose
 /// enqueue was acknowledged must run. <c>DISTSTORE_JOBS</c> sets the number of jobs. Each queue has its own cluster,
-/// because the failed commands of one queue would keep the receipts of the others, and so hide their losses.
+/// because the failed commands of one queue would keep the unacked pops of the others, and so hide their losses.
 /// <para>
 /// The scripts are in the folder <c>Redis</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a port,
 /// the number of jobs, and the jobs per second. They append the id of each job to the files <c>acknowledged</c> and
@@ -70,7 +70,7 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         int jobs = LongRun.Number("DISTSTORE_JOBS", 20_000);
         StartClients(command, cluster, port, jobsPerProducer: (jobs + Nodes - 1) / Nodes);
 
-        // Sidekiq ends if it cannot connect at its start.
+        // Sidekiq exits if it cannot connect at its start.
         await Eventually.TrueAsync(() => Ids("started").Length >= _workers.Count, Tails);
         await Eventually.TrueAsync(() => Ids("ran").Length > JobsPerSecond, Tails);
         var clock = Stopwatch.StartNew();

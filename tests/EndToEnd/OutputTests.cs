@@ -55,7 +55,7 @@ public sealed class OutputTests
         await Eventually.TrueAsync(
             async () =>
             {
-                Assert.False(process.HasExited, "it has ended");
+                Assert.False(process.HasExited, "it has exited");
                 return (await http.FetchAsync(isNode ? "/health/ready" : "/health/live")).Status == 200
                     ? null
                     : "it is not there yet";
@@ -89,7 +89,7 @@ public sealed class OutputTests
     [InlineData(true, Full)]
     [InlineData(false, Stuck)]
     [InlineData(false, Full)]
-    public async Task A_process_that_cannot_print_its_error_ends_nevertheless(bool isNode, string shell)
+    public async Task A_process_that_cannot_print_its_error_exits_nevertheless(bool isNode, string shell)
     {
         Skip.IfNot(File.Exists("/dev/full"), "there is no /dev/full");
         using var directory = new TempDirectory();

@@ -7,7 +7,9 @@ using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>A cache database on real disks. <c>DISTSTORE_REDIS_OLDER_KEYS</c> sets the keys of another one.</summary>
+/// <summary>
+/// An evictable database on real disks. <c>DISTSTORE_REDIS_OLDER_KEYS</c> sets the keys of another database.
+/// </summary>
 [Trait("Category", "nightly")]
 public sealed class RedisCacheTests(ITestOutputHelper output)
 {
@@ -23,7 +25,7 @@ public sealed class RedisCacheTests(ITestOutputHelper output)
     [Fact]
     public async Task Writes_of_ten_times_the_quota_and_a_failover_cause_no_OOM_and_spare_other_databases()
     {
-        string[] settings = [$"Redis:Port={_port}", $"Data:MaxBytes={QuotaBytes}", "Redis:CacheDatabases=1"];
+        string[] settings = [$"Redis:Port={_port}", $"Data:MaxBytes={QuotaBytes}", "Redis:EvictableDatabases=1"];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = [.. settings] }
         );

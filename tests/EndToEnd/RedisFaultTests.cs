@@ -52,7 +52,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         Skip.If(missing is not null, $"{missing} is not installed");
         IPAddress[] addresses = [.. Nodes, IPAddress.Loopback];
         int[] ports = Ports.Free(2, addresses);
-        string[] settings = [$"Redis:Port={ports[0]}", $"Redis:CopiesPort={ports[1]}"];
+        string[] settings = [$"Redis:Port={ports[0]}", $"Redis:LocalCachePort={ports[1]}"];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, Settings = settings }
         );

@@ -24,8 +24,8 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     private const int HalfCommands = 300;
     private const int ScriptsAtOnce = 3;
 
-    private const int InFlightMiB = 16;
-    private const int CacheMiB = 8; // for the store, and again for copies
+    private const int ClientMemoryMiB = 16;
+    private const int CacheMiB = 8; // for the store, and again for the local cache
 
     // These limits are fixed: the queue of the primary, its batches in memory, and the write buffers of the store.
     private const int QueueMiB = 64;
@@ -34,7 +34,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
 
     // Each limit counts four times: values are copied, garbage stays until it is collected, and allocators keep free
     // pages.
-    private const int MaxGrowthMiB = 4 * (InFlightMiB + (2 * CacheMiB) + QueueMiB + BatchesMiB + WriteBuffersMiB);
+    private const int MaxGrowthMiB = 4 * (ClientMemoryMiB + (2 * CacheMiB) + QueueMiB + BatchesMiB + WriteBuffersMiB);
 
     // One script runs at a time. It has 64 MiB of memory, reads 32 MiB and writes 16 MiB. They count four times too.
     private const int MaxScriptsGrowthMiB = 4 * (64 + 32 + 16);
@@ -63,9 +63,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         [
             $"Redis:Port={_port}",
             "Redis:AllowFlush=true",
-            $"Limits:MaxBytesInFlight={InFlightMiB} MiB",
+            $"Limits:MaxClientMemory={ClientMemoryMiB} MiB",
             $"Data:CacheBytes={CacheMiB} MiB",
-            $"Copies:MaxBytes={CacheMiB} MiB",
+            $"LocalCache:MaxBytes={CacheMiB} MiB",
         ];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 1, Settings = settings }

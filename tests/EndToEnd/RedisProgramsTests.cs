@@ -302,7 +302,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
         async Task<string> RunAsync(IPEndPoint server)
         {
-            // The timeout also ends a program's workers. Without nice, so many workers would starve the nodes.
+            // The timeout also stops a program's workers. Without nice, so many workers would starve the nodes.
             string[] limit = ["timeout", "--signal=KILL", $"{ProgramDeadline.TotalSeconds}", "nice", "-n", "19"];
             (int exitCode, string output) = await ChildProcess.RunAsync(
                 servers.Scripts,

@@ -25,7 +25,7 @@ public sealed class RepairTests
                     ? cluster[1].Http.PutUntilDoneAsync(key, i % 9 == 0 ? null : ValueOf(i, "last"), cluster.Tails)
                     : Task.CompletedTask
         );
-        await RestartAsync(cluster, static _ => { }); // the engine moves its log to tables
+        await RestartAsync(cluster, static _ => { }); // RocksDB moves its WAL to tables
 
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         await RestartAsync(cluster, node =>

@@ -131,8 +131,8 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         load.Record($"{node.Name} stops");
         node.Process.Terminate();
         int exit = await node.Process.WaitForExitAsync(Eventually.Timeout);
-        load.Record($"{node.Name} has ended");
-        Assert.True(exit == 0, $"{node.Name} ended with {exit}; output:\n{node.Tail}");
+        load.Record($"{node.Name} has exited");
+        Assert.True(exit == 0, $"{node.Name} exited with {exit}; output:\n{node.Tail}");
         await load.WaitForProgressAsync();
         node.Start();
         await node.WaitUntilReadyAsync();

@@ -77,7 +77,7 @@ public sealed partial class SampleTests
         Eventually.TrueAsync(
             () =>
             {
-                Assert.False(program.HasExited, $"the sample has ended; output:\n{program.Output}");
+                Assert.False(program.HasExited, $"the sample has exited; output:\n{program.Output}");
                 return Task.FromResult(
                     program.Output.Contains(text, StringComparison.Ordinal) ? null : $"\"{text}\" was not printed"
                 );

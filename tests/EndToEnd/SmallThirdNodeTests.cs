@@ -29,7 +29,7 @@ public sealed class SmallThirdNodeTests
             Assert.DoesNotContain(small.Name, view.Masters);
             cluster[killsPrimary ? view.Primary! : view.Secondary!].Kill();
             await keys.WriteAsync(small.Http, KnownKeys.Numbered("key", 10, 20), $"after {view}", cluster.Tails);
-            Assert.Equal("copies", (await small.Http.ClusterAsync()).Roles[small.Name]);
+            Assert.Equal("cache", (await small.Http.ClusterAsync()).Roles[small.Name]);
             await cluster.StartAgainAsync();
             await keys.WaitUntilCompleteAsync(cluster, Eventually.Timeout);
         }

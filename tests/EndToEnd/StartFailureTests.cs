@@ -117,7 +117,7 @@ public sealed class StartFailureTests
         int exit = await process.WaitForExitAsync(Deadline);
         string output = process.Output.Trim();
         Assert.True(exit != 0, $"exit code 0; output:\n{output}");
-        Assert.True(exit < 128, $"it was ended by a signal ({exit}); output:\n{output}");
+        Assert.True(exit < 128, $"it was killed by a signal ({exit}); output:\n{output}");
         Assert.Contains(named, output, StringComparison.Ordinal);
         Assert.DoesNotContain("   at ", output, StringComparison.Ordinal);
         Assert.DoesNotContain("Exception", output, StringComparison.Ordinal);

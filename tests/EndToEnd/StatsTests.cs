@@ -39,7 +39,7 @@ public sealed class StatsTests
 
         foreach (HttpApi server in new[] { cluster[4].Http, gateway.Http })
         {
-            // The hottest keys are read at all nodes all the time. Their copies expire only after minutes.
+            // The hottest keys are read at all nodes all the time. Their cached entries expire only after minutes.
             JsonElement hot = await WaitForAsync(
                 server,
                 "/v1/hot",

@@ -27,7 +27,7 @@ internal static class FileTargets
         }
     }
 
-    /// <summary>A file of bearer tokens. The tokens survive being written again.</summary>
+    /// <summary>A file of access tokens. The tokens survive being written again.</summary>
     public static bool ParseTokens(byte[] input)
     {
         if (TokenLines.Parse(Encoding.UTF8.GetString(input), out List<TokenLine> tokens) is { } problem)

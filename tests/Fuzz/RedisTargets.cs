@@ -38,17 +38,17 @@ internal static class RedisTargets
     // Scripts are left out, because an endless one would take its whole time limit.
     private static void Evaluate(byte[][] arguments, KeySpace space)
     {
-        var info = DataCommands.Table.Find(arguments) as CommandInfo;
-        if (info?.Evaluate is null || !info.Takes(arguments.Length))
+        var spec = DataCommands.Table.Find(arguments) as DataCommandSpec;
+        if (spec?.Evaluate is null || !spec.MatchesArity(arguments.Length))
         {
             return;
         }
 
         Array.ForEach(arguments, CheckAsKey);
-        if (info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys) is null)
+        if (spec.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys) is null)
         {
             space.BeginCommand(MaxValueBytes);
-            byte[] reply = Engine.Execute(info.ToCommand(arguments, keys, protocol: 2), space).Reply!;
+            byte[] reply = Engine.Execute(spec.ToCommand(arguments, keys, protocol: 2), space).Reply!;
             Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Encoding.Latin1.GetString(reply));
         }
     }

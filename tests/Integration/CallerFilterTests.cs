@@ -40,14 +40,18 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             await Assert.ThrowsAsync<UnauthorizedAccessException>(attack);
         }
 
-        // Internal rows have keys with NUL.
+        // System keys begin with NUL.
         INodeGrain node = nodes.Client.GetGrain<INodeGrain>(name);
         Write[] tooMany =
         [
             .. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1])),
         ];
         static ClientCommand CommandOf(byte[] name) =>
-            ((CommandInfo)DataCommands.Table.Find(name)!).ToCommand([name, "key"u8.ToArray()], ["key"], protocol: 2);
+            ((DataCommandSpec)DataCommands.Table.Find(name)!).ToCommand(
+                [name, "key"u8.ToArray()],
+                ["key"],
+                protocol: 2
+            );
         ClientCommand get = CommandOf("get"u8.ToArray());
         ClientCommand delete = CommandOf("del"u8.ToArray());
         Task RunAsync(Command command) =>
@@ -59,9 +63,9 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         await RunAsync(get);
         Func<Task>[] invalid =
         [
-            () => node.GetAsync(InternalKeys.IdempotencyExpiredThrough, default),
+            () => node.GetAsync(SystemKeys.IdempotencyExpiredThrough, default),
             () => node.TryGetManyAsync(["key", "\0"]),
-            () => node.WriteAsync(Transaction.Of(new Write(InternalKeys.IdempotencyExpiredThrough, [1]))),
+            () => node.WriteAsync(Transaction.Of(new Write(SystemKeys.IdempotencyExpiredThrough, [1]))),
             () => node.WriteAsync(new Transaction(tooMany, [])),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("other", []))),
             () => node.PutLocalAsync("\0", [1], null),
@@ -79,7 +83,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
                 node.WriteAsync(
                     Transaction.Of(
                         new Write("key", [1]),
-                        new IdempotencyToken(InternalKeys.IdempotencyRecord(new byte[32]), null!)
+                        new IdempotencyToken(SystemKeys.IdempotencyRecord(new byte[32]), null!)
                     )
                 ),
             () =>
@@ -95,7 +99,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () => node.PutLocalAsync("key", null!, null),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("\0r00", new byte[32]))),
             () => RunAsync(new ResumeTask(TaskKind.DropTree, "1")),
-            () => RunAsync(new DeleteKeys([InternalKeys.IdempotencyExpiredThrough])),
+            () => RunAsync(new DeleteKeys([SystemKeys.IdempotencyExpiredThrough])),
             () => RunAsync(get with { Flags = default }),
             () =>
                 node.QueryAsync(
@@ -133,7 +137,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
             silo.GetGrain<IPeerGrain>(name).AnnounceAsync(view)
         );
-        Assert.Equal(view.History, (await silo.GetGrain<IMasterRegistryGrain>(0).ReadAsync())!.History);
+        Assert.Equal(view.Timeline, (await silo.GetGrain<IMasterRegistryGrain>(0).ReadAsync())!.Timeline);
 
         // A relay passes calls on, and says if it has sent nothing.
         var transport = nodes.Silos[0].SiloHost.Services.GetRequiredService<ITransport>();

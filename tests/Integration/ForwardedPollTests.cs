@@ -21,7 +21,7 @@ public sealed class ForwardedPollTests(ITestOutputHelper output)
 
         await nodes.Nodes[0].WriteAsync(Transaction.Of(new Write("key", [1])));
 
-        request = request with { History = start.History, Since = start.Through };
+        request = request with { Timeline = start.Timeline, Since = start.Through };
         GatewayInvalidationReply reply = (await secondary.GetGatewayInvalidationsAsync(request))!;
         Assert.Equal(nodes.Nodes[0].Id.IncarnationId, reply.LastInvalidation.IncarnationId);
         Assert.Contains(reply.Page.Changes, static change => change.Key == "key");

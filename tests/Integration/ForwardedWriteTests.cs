@@ -55,7 +55,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         foreach (Node node in nodes.Nodes)
         {
             var token = new IdempotencyToken(
-                InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))),
+                SystemKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))),
                 new byte[32],
                 TimeSpan.FromSeconds(30)
             );
@@ -98,7 +98,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         byte[][] arguments = ["hmget"u8.ToArray(), "key"u8.ToArray(), .. Enumerable.Repeat(value, 9)];
         Command[] pipeline =
         [
-            ((CommandInfo)DataCommands.Table.Find(arguments[0])!).ToCommand(arguments, ["key"], protocol: 2),
+            ((DataCommandSpec)DataCommands.Table.Find(arguments[0])!).ToCommand(arguments, ["key"], protocol: 2),
         ];
         var request = new CommandRequest([pipeline]);
         Assert.Equal(WriteOutcome.TooLarge, (await node.WriteAsync(request)).Outcome);

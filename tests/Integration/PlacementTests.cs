@@ -143,7 +143,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
         {
             MasterView view = await nodes.TwoMastersAsync();
             SiloAddress? place = nodes.ActivationOf(MasterRegistryGrain.Id)?.Address.SiloAddress;
-            return nodes.Silos.Single(silo => view.RoleOf(silo.Name) == NodeRole.Copies).SiloAddress.Equals(place);
+            return nodes.Silos.Single(silo => view.RoleOf(silo.Name) == NodeRole.Cache).SiloAddress.Equals(place);
         });
 
     private static IGrainContext Activation(TestNodes nodes, string name)

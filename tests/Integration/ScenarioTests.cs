@@ -53,7 +53,7 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_node_that_lacks_a_key_asks_who_has_it_and_keeps_a_copy()
+    public async Task A_node_that_lacks_a_key_asks_who_has_it_and_caches_it()
     {
         string[] keys = [.. Enumerable.Range(0, 12).Select(i => $"key-{i}")];
         foreach (string key in keys)

@@ -28,7 +28,7 @@ namespace Diststore.Integration.Tests;
 internal sealed class TestNodes : IAsyncDisposable
 {
     private readonly DatagramBus _bus = new();
-    private readonly LoneCluster _clustering = new(NullLoggerFactory.Instance);
+    private readonly StandaloneCluster _clustering = new(NullLoggerFactory.Instance);
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
     private readonly TestCluster _cluster;

@@ -19,7 +19,7 @@ public sealed partial class LayerTests
         .LoadAssemblies(typeof(Node).Assembly, typeof(CommandEngine).Assembly, typeof(DiststoreHttp).Assembly)
         .Build();
 
-    // The projects that each project of src may reference. A new project needs a row here.
+    // The projects that each project of src may reference. A new project needs an entry here.
     private static readonly Dictionary<string, string[]> References = new(StringComparer.Ordinal)
     {
         ["Core"] = [],
@@ -94,8 +94,8 @@ public sealed partial class LayerTests
     // These files have the addresses for Sentinel's clients, and the names of the databases.
     private static readonly string[] MayMentionRedis =
     [
+        "DatabasePrefixes.cs",
         "IRedisLocator.cs",
-        "KeyGroups.cs",
         "Node.cs",
         "NodeSettings.cs",
         "ReplicationMessages.cs",

@@ -12,7 +12,7 @@ internal static class CommittedPositionScenarios
     private static readonly TimeSpan Settling = TimeSpan.FromSeconds(8);
 
     /// <summary>
-    /// The registries lose a primary that still commits writes. A node with copies receives their pings late, so it
+    /// The registries lose a primary that still commits writes. A cache node receives their pings late, so it
     /// reports a newer position than the secondary had when it replied. The secondary is intact.
     /// <see cref="SimCluster"/> requires that no registry refuses it.
     /// </summary>
@@ -24,7 +24,7 @@ internal static class CommittedPositionScenarios
             MasterView view = Settle(cluster);
             SimNode primary = cluster.GetNode(view.Primary.Name);
             (cluster.Network.SlowHost, cluster.Network.SlowdownMilliseconds) = (
-                cluster.Nodes.First(node => view.RoleOf(node.Node!.Id) == NodeRole.Copies).Name,
+                cluster.Nodes.First(node => view.RoleOf(node.Node!.Id) == NodeRole.Cache).Name,
                 (0, 450)
             );
             cluster.Network.Separate(primary.Name, SimCluster.RegistryNames);
@@ -114,7 +114,7 @@ internal static class CommittedPositionScenarios
     }
 
     /// <summary>
-    /// Both masters end. One disk returns to an earlier state, and some keys of the other one cannot be read. All that
+    /// Both masters stop. One disk returns to an earlier state, and some keys of the other one cannot be read. All that
     /// was acknowledged is still there: the damaged store has the newer writes, and the older one has the damaged keys.
     /// </summary>
     public static void RepairBesideOlderStore(int seed)

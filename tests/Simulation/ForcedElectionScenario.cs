@@ -3,7 +3,7 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Simulation;
 
-/// <summary>A forced election while replies of the former history are under way.</summary>
+/// <summary>A forced election while replies of the former timeline are under way.</summary>
 internal static class ForcedElectionScenario
 {
     private const string Reader = "node-3";
@@ -11,7 +11,7 @@ internal static class ForcedElectionScenario
 
     /// <summary>
     /// Both masters answer reads and then lose their disks. The replies arrive after the reader has followed a forced
-    /// election. It must not keep their values, because no write of the new history would invalidate them.
+    /// election. It must not keep their values, because no write of the new timeline would invalidate them.
     /// </summary>
     public static void DeliverValuesLate(int seed)
     {
@@ -42,7 +42,10 @@ internal static class ForcedElectionScenario
         foreach (string key in keys)
         {
             ReadResult read = cluster.Call(reader, node => node.GetAsync(key, new ReadOptions()));
-            reader.Pump.Require(read.Outcome == ReadOutcome.NotFound, $"{key} of the former history is {read.Outcome}");
+            reader.Pump.Require(
+                read.Outcome == ReadOutcome.NotFound,
+                $"{key} of the former timeline is {read.Outcome}"
+            );
         }
     }
 

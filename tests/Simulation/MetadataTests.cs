@@ -100,7 +100,7 @@ public sealed class MetadataTests(ITestOutputHelper output)
                     read.Tag,
                     [.. read.Content, 1]
                 );
-                return (await register.ChangeAsync(change)).Outcome == ChangeOutcome.Done;
+                return (await register.ChangeAsync(change)).Outcome == ProposalOutcome.Done;
             }
             catch (MetadataUnavailableException)
             {

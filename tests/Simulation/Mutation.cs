@@ -69,7 +69,7 @@ internal static class Mutation
         TimeSpan faults = TimeSpan.FromSeconds(20);
         Action scenario = name switch
         {
-            "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithLease(),
+            "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithReadLease(),
             "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
             "LossNotCompared" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
@@ -78,7 +78,7 @@ internal static class Mutation
             "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(faults),
             "PagePurgedAsRecord" or "RoleNotCheckedAfterThread" or "FailedPartNotUndone" => () =>
                 new SimCluster(seed).RunCollections(faults),
-            "NoReceipts" or "UnknownPopIsNil" => () => new SimCluster(seed).RunQueues(faults),
+            "NoUnackedPops" or "UnknownPopIsNil" => () => new SimCluster(seed).RunQueues(faults),
             "CommandsRepeatTwice" or "QuerySkipsLease" => () => new SimCluster(seed).RunCommands(faults),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(faults),
             _ => () => RunLoad(name, seed, faults),

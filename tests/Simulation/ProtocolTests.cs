@@ -64,11 +64,11 @@ public sealed class ProtocolTests
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
-    public void A_lease_ends_before_the_next_primary_writes(int from, int to)
+    public void A_read_lease_ends_before_the_next_primary_writes(int from, int to)
     {
-        // The rates of two clocks then differ by almost a fifth, the most that the lease allows.
+        // The rates of two clocks then differ by almost a fifth, the most that the read lease allows.
         var options = new SimOptions { MaxDrift = 0.09 };
-        Parallel.For(from, to, seed => new SimCluster(seed, options).RunReplacingPrimaryWithLease());
+        Parallel.For(from, to, seed => new SimCluster(seed, options).RunReplacingPrimaryWithReadLease());
     }
 
     [Theory]
@@ -103,7 +103,7 @@ public sealed class ProtocolTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_late_value_of_a_former_history_is_not_kept(int seed) =>
+    public void A_late_value_of_a_former_timeline_is_not_cached(int seed) =>
         ForcedElectionScenario.DeliverValuesLate(seed);
 
     [Theory]
@@ -152,7 +152,7 @@ public sealed class ProtocolTests
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
-    public void Runs_of_commands_are_linearizable(int from, int to) => Parallel.For(from, to, static seed =>
+    public void Pipelines_of_commands_are_linearizable(int from, int to) => Parallel.For(from, to, static seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             cluster.RunCommands(FaultDuration);
@@ -319,7 +319,7 @@ public sealed class ProtocolTests
 
         // An idle simulation must not pass. Single seeds vary, so a full range must reach a higher mean.
         bool isFullRange = to - from == SeedsPerTest;
-        double histories = isFullRange && options.Restores ? 1.5 : 0;
+        double timelines = isFullRange && options.Restores ? 1.5 : 0;
         AssertMean(300, "acknowledged writes", static run => run.Writes);
         AssertMean(100, "strong reads", static run => run.StrongReads);
         AssertMean(isFullRange ? 300 : 100, "watched changes", static run => run.WatchedChanges);
@@ -329,7 +329,7 @@ public sealed class ProtocolTests
         AssertMean(100, "transfers", static run => run.Transfers);
         AssertMean(50, "reads of all balances", static run => run.BalanceReads);
         AssertMean(20, "expiry checks", static run => run.ExpiryChecks);
-        AssertMean(histories, "histories", static run => run.Histories);
+        AssertMean(timelines, "timelines", static run => run.Timelines);
         AssertMean(3, "views", static run => run.Views);
         if (isFullRange)
         {
@@ -374,7 +374,7 @@ public sealed class ProtocolTests
 
         public required int ExpiryChecks { get; init; }
 
-        public required int Histories { get; init; }
+        public required int Timelines { get; init; }
 
         public required int Views { get; init; }
 
@@ -392,7 +392,7 @@ public sealed class ProtocolTests
                 ReplayedTransfers = cluster.Bank.ReplayedTransfers,
                 RelayedWrites = cluster.Network.RelayedWrites,
                 ExpiryChecks = cluster.ExpiryChecks,
-                Histories = cluster.Histories,
+                Timelines = cluster.Timelines,
                 Views = cluster.Views,
             };
     }

@@ -20,7 +20,7 @@ public sealed class QueueTests
         if (runs.Count >= SeedsForMeans)
         {
             AssertMean(runs, 0, "duplicates", static run => run.Duplicates);
-            AssertMean(runs, 0, "receipts that became due", static run => run.Receipts.Sweeps);
+            AssertMean(runs, 0, "unacked pops that became due", static run => run.UnackedPops.Sweeps);
         }
     }
 

@@ -52,19 +52,19 @@ public sealed class RelayTests
     }
 
     [Fact]
-    public void The_copies_of_such_a_node_stay_current()
+    public void The_cached_entries_of_such_a_node_stay_current()
     {
         SimNode cut = ElectMasters();
         Assert.Equal([1], _cluster.Call(cut, static node => node.GetAsync("key")).Entry!.Value);
         Cut(cut, Primary);
-        Assert.NotNull(FindCopy());
+        Assert.NotNull(FindCached());
 
         Put(Primary, "key", 2);
         _cluster.RunFor(SimCluster.MaxStaleness);
 
-        Assert.Null(FindCopy());
+        Assert.Null(FindCached());
 
-        ReadResult? FindCopy() =>
+        ReadResult? FindCached() =>
             _cluster.Call(cut, static node => node.FindManyLocallyAsync(["key"], BatchLimits.MaxResponseBytes))[0];
     }
 
@@ -108,7 +108,7 @@ public sealed class RelayTests
     }
 
     [Fact]
-    public void A_write_whose_reply_is_lost_is_repeated_only_with_a_token()
+    public void A_write_whose_reply_is_lost_is_repeated_only_with_an_idempotency_token()
     {
         SimNode cut = ElectMasters();
         _cluster.Network.Cut(Primary.Name, cut.Name);

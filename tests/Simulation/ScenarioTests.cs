@@ -7,7 +7,7 @@ using Diststore.Core.Nodes;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Operator actions and rare failures, step by step: hand-overs, forced elections, lost views, conflicting histories.
+/// Operator actions and rare failures, step by step: hand-overs, forced elections, lost views, conflicting timelines.
 /// </summary>
 public sealed class ScenarioTests
 {
@@ -51,7 +51,7 @@ public sealed class ScenarioTests
             return ((await first).Outcome == RoleOutcome.Done, (await second).Outcome == RoleOutcome.Done);
         });
 
-        Assert.Equal((View.Primary.Name != primary.Name, View.RoleOf(secondary.Name) == NodeRole.Copies), areDone);
+        Assert.Equal((View.Primary.Name != primary.Name, View.RoleOf(secondary.Name) == NodeRole.Cache), areDone);
         Assert.NotEqual((false, false), areDone);
     }
 
@@ -91,9 +91,9 @@ public sealed class ScenarioTests
         (SimNode writer, SimNode primary) = (NonMaster(), _cluster.Masters[0]);
         TimeSpan replacedAt = default;
         _cluster.Storage.ViewStored += _ => replacedAt = replacedAt == default ? _cluster.Elapsed : replacedAt;
-        CommittedPosition position = new(_cluster.Storage.View!.History, primary.Disk.State.Applied.Sequence);
+        CommittedPosition position = new(_cluster.Storage.View!.Timeline, primary.Disk.State.Applied.Sequence);
         IdempotencyToken? token = hasToken
-            ? new(InternalKeys.IdempotencyRecord(new byte[32]), new byte[32], Position: position)
+            ? new(SystemKeys.IdempotencyRecord(new byte[32]), new byte[32], Position: position)
             : null;
         primary.Scheduler.Pause();
 
@@ -214,17 +214,17 @@ public sealed class ScenarioTests
             Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: true)).Outcome
         );
         Assert.True(
-            View.IsForced && View.History != before.History && View.Primary.Name == third.Name,
+            View.IsForced && View.Timeline != before.Timeline && View.Primary.Name == third.Name,
             $"{before} -> {View}"
         );
         Put("kept", 3);
         Assert.Null(Get("lost"));
 
-        // The former masters discard the abandoned history and sync in full.
+        // The former masters discard the abandoned timeline and sync in full.
         Array.ForEach(masters, _cluster.StartIfDown);
         _cluster.RunFor(SettlingTime);
         Array.ForEach(masters, master => Assert.Null(Get("lost", master)));
-        Assert.True(View.OtherInSync && !View.IsContested, $"{View}");
+        Assert.True(View.OtherInSync && !View.IsSplitBrain, $"{View}");
         Array.ForEach(masters, master => Assert.Equal(3, Get("kept", master)));
     }
 
@@ -390,7 +390,7 @@ public sealed class ScenarioTests
         Assert.NotNull(former.Node!.Availability.Reason);
         NodeStatus back = Call(former, static node => node.GetStatusAsync())
             .Nodes.Single(node => node.Name == former.Name);
-        Assert.Equal((NodeRole.Copies, 2L), (back.Role, back.Keys));
+        Assert.Equal((NodeRole.Cache, 2L), (back.Role, back.Keys));
     }
 
     [Fact]
@@ -545,7 +545,7 @@ public sealed class ScenarioTests
         Assert.All(masters, static master =>
             Assert.Contains("its data (1 key", master.JoinRefusal, StringComparison.Ordinal)
         );
-        Assert.Equal((fresh.Name, false), (View.Primary.Name, View.IsContested));
+        Assert.Equal((fresh.Name, false), (View.Primary.Name, View.IsSplitBrain));
         Assert.Equal(2, Get("new", fresh));
 
         // The operator keeps the old data: empty the other nodes and clear the registry.
@@ -569,7 +569,7 @@ public sealed class ScenarioTests
 
     private SimNode AnyNode => _cluster.Nodes.First(static node => node.IsResponsive);
 
-    private SimNode NonMaster() => _cluster.Nodes.First(node => View.RoleOf(node.Node!.Id) == NodeRole.Copies);
+    private SimNode NonMaster() => _cluster.Nodes.First(node => View.RoleOf(node.Node!.Id) == NodeRole.Cache);
 
     // The secondary's disk and the registry's storage go back, and the cluster continues without the primary. Returns
     // that node.

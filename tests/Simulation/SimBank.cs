@@ -51,10 +51,10 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     /// <summary>Whether clients also call paused nodes. Such an attempt goes on when the node resumes.</summary>
     public bool CallsPausedNodes { get; set; }
 
-    /// <summary>Attempts that the primary refused as outdated after their client had given them up.</summary>
+    /// <summary>Attempts that the primary refused for an expired position after their client gave up.</summary>
     public int LateAttempts =>
         _givenUp.Count(static attempt =>
-            attempt is { IsCompletedSuccessfully: true, Result.Outcome: WriteOutcome.Outdated }
+            attempt is { IsCompletedSuccessfully: true, Result.Outcome: WriteOutcome.PositionExpired }
         );
 
     /// <summary>Transfers that were acknowledged.</summary>
@@ -181,10 +181,10 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             }
 
             CommittedPosition? position = transaction.IdempotencyToken!.Position;
-            if (result is { Outcome: WriteOutcome.Outdated, Committed: { } current })
+            if (result is { Outcome: WriteOutcome.PositionExpired, Committed: { } current })
             {
                 pump.Require(
-                    position?.History != current.History,
+                    position?.Timeline != current.Timeline,
                     $"a transfer in {bank} was forgotten within its lifetime"
                 );
                 if (mayHaveTakenEffect)
@@ -217,11 +217,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     {
         byte[] hash = new byte[32];
         BinaryPrimitives.WriteInt32LittleEndian(hash, ++_tokens);
-        return new IdempotencyToken(
-            InternalKeys.IdempotencyRecord(hash),
-            hash,
-            _tokens % 2 == 0 ? ShortLifetime : null
-        );
+        return new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, _tokens % 2 == 0 ? ShortLifetime : null);
     }
 
     // Returns null after a timeout.

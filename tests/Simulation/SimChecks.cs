@@ -4,14 +4,14 @@ using Diststore.Tests.Common;
 namespace Diststore.Simulation;
 
 /// <summary>Checks everything that the clients observed, after the run.</summary>
-internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, SimTimeline timeline)
+internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, SimViewLog viewLog)
 {
     // A node's clock may be slower than virtual time, so a bound can last longer.
     private const double DriftFactor = 1 / (1 - (1.5 * SimClock.MaxDrift));
 
     private static readonly TimeSpan Slack = TimeSpan.FromMilliseconds(1);
 
-    // The remaining time to live of a copy is measured by a clock that may be slower than the primary's.
+    // The remaining time to live of a cached entry is measured by a clock that may be slower than the primary's.
     private static readonly TimeSpan ExpirySlack =
         SimClients.MaxTimeToLive * (2 * SimClock.MaxDrift / (1 - SimClock.MaxDrift));
 
@@ -30,13 +30,13 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         history.Reads.ForEach(Check);
     }
 
-    // Checks each history separately. It begins with the content of its first primary.
+    // Checks each timeline separately. It begins with the content of its first primary.
     private void CheckLinearizable(string key, List<Operation> operations)
     {
-        for (int i = 0; i < timeline.Eras.Count; i++)
+        for (int i = 0; i < viewLog.Eras.Count; i++)
         {
-            Era era = timeline.Eras[i];
-            long until = i + 1 < timeline.Eras.Count ? timeline.Eras[i + 1].From : long.MaxValue;
+            Era era = viewLog.Eras[i];
+            long until = i + 1 < viewLog.Eras.Count ? viewLog.Eras[i + 1].From : long.MaxValue;
             List<Operation> within =
             [
                 .. operations.Select(operation => ClipTo(operation, era.From, until)).OfType<Operation>(),
@@ -63,7 +63,7 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         }
     }
 
-    // An operation that spans the start of a history may have taken effect before it, after it or never.
+    // An operation that spans the start of a timeline may have taken effect before it, after it or never.
     private static Operation? ClipTo(Operation operation, long from, long until)
     {
         bool isUnknown = operation.Outcome == OperationOutcome.Unknown;
@@ -99,14 +99,14 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         );
         long? since =
             read.Bound < TimeSpan.MaxValue ? read.Arrived - (long)(read.Bound.Ticks * DriftFactor) - Slack.Ticks : null;
-        Era era = timeline.EraAt(read.Ended);
+        Era era = viewLog.EraAt(read.Ended);
         if (since >= era.From)
         {
             CheckNotAbandoned(read, era);
             CheckNotStale(read, history.NewestVersion(read.Key, era, before: since.Value));
         }
 
-        // A version of an abandoned history may be lost, so the read need not return it.
+        // A version of an abandoned timeline may be lost, so the read need not return it.
         if (read.AtLeast != LogPosition.Zero && read.Arrived >= era.From && era.Contains(read.AtLeast))
         {
             CheckNotStale(read, read.AtLeast);
@@ -146,7 +146,7 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         }
 
         bool mayHaveExpired =
-            timeline.FindPrimaryClock(version, read.Ended, read.Ended) is not { } clock
+            viewLog.FindPrimaryClock(version, read.Ended, read.Ended) is not { } clock
             || clock.WallAt(read.Ended) >= expiresAt
             || history
                 .Attempts[read.Key]
@@ -161,7 +161,7 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
     private void CheckNotExpired(BoundedRead read, LogPosition shown, DateTimeOffset expiresAt, long since)
     {
         long time = read.Bound == TimeSpan.Zero ? since : since - ExpirySlack.Ticks;
-        if (timeline.FindPrimaryClock(shown, time, read.Ended) is { } clock)
+        if (viewLog.FindPrimaryClock(shown, time, read.Ended) is { } clock)
         {
             ExpiryChecks++;
             pump.Require(
@@ -171,14 +171,14 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         }
     }
 
-    // A value of the previous history is valid only if the new history began with it.
+    // A value of the previous timeline is valid only if the new timeline began with it.
     private void CheckNotAbandoned(BoundedRead read, Era era)
     {
         bool isValid =
             read.Shown is not { } shown || era.Contains(shown) || era.InitialEntry(read.Key)?.Version == shown;
         pump.Require(
             isValid,
-            $"{Describe(read)}; the version belongs to a history that was abandoned at {TimeSpan.FromTicks(era.From)}"
+            $"{Describe(read)}; the version belongs to a timeline that was abandoned at {TimeSpan.FromTicks(era.From)}"
         );
     }
 

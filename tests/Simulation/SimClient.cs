@@ -9,7 +9,7 @@ internal class SimClient : IClient
 {
     private readonly Dispatcher _dispatcher;
 
-    public SimClient(Backend backend, bool readsCopies = false)
+    public SimClient(RedisServices services, bool usesLocalCache = false)
     {
         var address = new IPEndPoint(IPAddress.Loopback, port: 0);
         var peer = new Peer(
@@ -18,7 +18,7 @@ internal class SimClient : IClient
             static () => throw new InvalidOperationException("these clients get no pushes"),
             Gone.Token
         );
-        Session = new Session(backend, this, peer, readsCopies);
+        Session = new Session(services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(Session);
     }
 

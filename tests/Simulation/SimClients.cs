@@ -14,7 +14,7 @@ internal sealed class SimClients(
     IReadOnlyList<SimNode> nodes,
     AppliedLog applied,
     History history,
-    SimTimeline timeline
+    SimViewLog viewLog
 )
 {
     /// <summary>The longest time to live that a client sets.</summary>
@@ -373,7 +373,7 @@ internal sealed class SimClients(
         }
     }
 
-    // An expired value must never return within one history.
+    // An expired value must never return within one timeline.
     private async Task ExpiringAsync(SimNode node, string key, TimeProvider clock)
     {
         history.ExpiringKeys.Add(key);
@@ -406,11 +406,11 @@ internal sealed class SimClients(
 
     private async Task ReadExpiringStronglyAsync(SimNode node, string key, TimeProvider clock)
     {
-        Era era = timeline.Current;
+        Era era = viewLog.Current;
         LogPosition expired = _expired.GetValueOrDefault((key, era));
         LogPosition newest = history.NewestVersion(key, era);
         ReadResult? result = await ReadStronglyAsync(node, key, clock);
-        if (era != timeline.Current)
+        if (era != viewLog.Current)
         {
             return;
         }

@@ -12,10 +12,10 @@ internal sealed partial class SimCluster
     {
         get
         {
-            int paged = _applied.Keys.Where(InternalKeys.IsPage).DistinctBy(static key => key.Split('/')[0]).Count();
+            int paged = _applied.Keys.Where(SystemKeys.IsPage).DistinctBy(static key => key.Split('/')[0]).Count();
             return (paged, Count(TaskKind.DropTree), Count(TaskKind.CutSubtrees), Count(TaskKind.CleanIndex));
 
-            int Count(TaskKind kind) => _applied.Keys.Count(key => InternalKeys.TaskKindOf(key) == kind);
+            int Count(TaskKind kind) => _applied.Keys.Count(key => SystemKeys.TaskKindOf(key) == kind);
         }
     }
 

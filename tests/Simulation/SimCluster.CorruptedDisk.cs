@@ -35,7 +35,7 @@ internal sealed partial class SimCluster
         int[] generations = [.. masters.Select(static node => node.StoreGeneration)];
         foreach (SimNode node in corrupted)
         {
-            node.CorruptDisk(key => hitsPages ? InternalKeys.IsPage(key) : !InternalKeys.IsInternal(key));
+            node.CorruptDisk(key => hitsPages ? SystemKeys.IsPage(key) : !SystemKeys.IsSystem(key));
         }
 
         RunFor(TimeSpan.FromSeconds(_pump.Random.Next(5)));

@@ -36,7 +36,7 @@ internal sealed partial class SimCluster
     // One of the masters can still read each key.
     private void DamageDisks(TimeSpan every, int times) => _pump.Schedule(every, () =>
         {
-            if (Storage.View is { OtherInSync: true, IsContested: false } view && SurvivorsOf(view).Count() == 2)
+            if (Storage.View is { OtherInSync: true, IsSplitBrain: false } view && SurvivorsOf(view).Count() == 2)
             {
                 DamageMasters(sameKeys: false);
                 times--;

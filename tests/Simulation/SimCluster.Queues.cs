@@ -14,7 +14,7 @@ internal sealed partial class SimCluster
         CheckQueues();
     }
 
-    /// <summary>Runs producers and workers without faults. No job may wait for a retry, or for its receipt.</summary>
+    /// <summary>Runs producers and workers without faults. No job may wait for a retry, or for a requeue.</summary>
     public void RunHealthyQueues(TimeSpan duration)
     {
         Call(Nodes[0], static node => node.WriteAsync(new Write("first", [0])));
@@ -32,7 +32,7 @@ internal sealed partial class SimCluster
         RunFor(TimeSpan.FromSeconds(2));
         CheckQueues();
         _pump.Require(QueueClients.Duplicates == 0, "a job was delivered twice without a fault");
-        _pump.Require(QueueClients.Receipts.Sweeps == 0, "a receipt was left to the sweep without a fault");
+        _pump.Require(QueueClients.UnackedPops.Sweeps == 0, "an unacked pop was left to the sweep without a fault");
     }
 
     private void CheckQueues()

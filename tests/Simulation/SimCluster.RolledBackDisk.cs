@@ -58,7 +58,7 @@ internal sealed partial class SimCluster
             RunFor(TimeSpan.FromMilliseconds(_pump.Random.Next(1, 20)));
         }
 
-        // Orderly: a process that ends leaves what it has written to the operating system.
+        // Orderly: a process that exits leaves what it has written to the operating system.
         foreach (SimNode node in Nodes)
         {
             node.KillProcess();
@@ -70,7 +70,7 @@ internal sealed partial class SimCluster
             registry.Restart();
         }
 
-        Dictionary<SimNode, (LogPosition Applied, int Kept)> states = Nodes.ToDictionary(
+        Dictionary<SimNode, (LogPosition Applied, int Quarantined)> states = Nodes.ToDictionary(
             static node => node,
             static node => (node.Disk.State.Applied, node.QuarantinedStores.Count)
         );
@@ -89,13 +89,13 @@ internal sealed partial class SimCluster
         StartIfDown(other);
         RunFor(Settling);
         Losses += isElected && !epochs.Contains(states[other].Applied, end) ? 1 : 0;
-        foreach ((SimNode node, (LogPosition applied, int kept)) in states)
+        foreach ((SimNode node, (LogPosition applied, int quarantined)) in states)
         {
             bool isLost = isElected && node != old && !epochs.Contains(applied, end);
             _pump.Require(
-                node.QuarantinedStores.Count == kept + (isLost ? 1 : 0)
+                node.QuarantinedStores.Count == quarantined + (isLost ? 1 : 0)
                     && (!isLost || node.QuarantinedStores[^1].Applied == applied),
-                $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.QuarantinedStores.Count - kept} stores were kept; {Storage.View}"
+                $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.QuarantinedStores.Count - quarantined} stores were quarantined; {Storage.View}"
             );
         }
     }

@@ -63,10 +63,10 @@ internal sealed partial class SimCluster
 
     /// <summary>
     /// Replaces a primary by the secondary, whose replies it still receives, at once or late. It gets strong reads and
-    /// queries all the time. It may then be cut off, or paused. Its lease must not answer a read that began after the
-    /// first write of the new primary.
+    /// queries all the time. It may then be cut off, or paused. Its read lease must not answer a read that began after
+    /// the first write of the new primary.
     /// </summary>
-    public void RunReplacingPrimaryWithLease()
+    public void RunReplacingPrimaryWithReadLease()
     {
         const string Key = SimQueryClients.KeyPrefix + "key";
         Call(Nodes[0], static node => node.WriteAsync(new Write(Key, [1])));

@@ -37,7 +37,7 @@ internal sealed partial class SimCluster
     private readonly History _history = new();
     private readonly SimFaults _faults;
     private readonly SimWatcher[] _watchers;
-    private readonly SimTimeline _timeline;
+    private readonly SimViewLog _viewLog;
     private readonly NodeSettings _settings = new()
     {
         Name = "",
@@ -63,33 +63,33 @@ internal sealed partial class SimCluster
         _log = logs.CreateLogger<SimCluster>();
         _network = new SimNetwork(_pump);
         Storage = options.UsesVoters ? new SimVoters(_pump, _network, logs) : new SimStorageServer(_pump);
-        _timeline = new SimTimeline(_pump, canLoseStores: options.Restores);
-        Storage.ViewStored += view => _timeline.Add(view, SurvivorsOf);
+        _viewLog = new SimViewLog(_pump, canLoseStores: options.Restores);
+        Storage.ViewStored += view => _viewLog.Add(view, SurvivorsOf);
         Nodes =
         [
             .. Enumerable
                 .Range(0, options.Nodes)
-                .Select(i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _timeline, logs)
+                .Select(i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _viewLog, logs)
                 {
                     Failed = OnFailed,
                     MaxDrift = options.MaxDrift,
                 }),
         ];
         _network.Members = [.. Nodes.Select(static node => node.Name)];
-        Clients = new SimClients(_pump, Nodes, _applied, _history, _timeline);
+        Clients = new SimClients(_pump, Nodes, _applied, _history, _viewLog);
         LocalClients = new SimLocalClients(_pump, Nodes);
         Bank = new SimBank(_pump, Nodes, _history);
         RedisClients = new SimRedisClients(_pump, Nodes, _history);
         CollectionClients = new SimCollectionClients(_pump, Nodes, RedisClients);
-        var receipts = new SimReceipts(new CommandEngine(SimCollectionClients.PageBytes), _applied);
+        var unackedPops = new SimUnackedPops(new CommandEngine(SimCollectionClients.PageBytes), _applied);
         QueryClients = new SimQueryClients(_pump, Nodes, RedisClients, _history);
-        Queries = new SimQueryCounter(receipts, _applied);
+        Queries = new SimQueryCounter(unackedPops, _applied);
         _settings = _settings with { Commands = Queries };
-        QueueClients = new SimQueueClients(_pump, Nodes, receipts, _timeline);
+        QueueClients = new SimQueueClients(_pump, Nodes, unackedPops, _viewLog);
 
         // Watch all keys, the expiring ones, and the others without their values.
         ChangeFilter[] filters = [default, SimClients.ExpiringKeys, SimClients.LastingKeys with { OmitsValues = true }];
-        _watchers = [.. filters.Select((filter, i) => new SimWatcher(_pump, _timeline, i, filter))];
+        _watchers = [.. filters.Select((filter, i) => new SimWatcher(_pump, _viewLog, i, filter))];
         foreach (SimNode node in Nodes)
         {
             _network.Add(node);
@@ -163,8 +163,8 @@ internal sealed partial class SimCluster
     /// </summary>
     public List<(int Held, long PurgedThrough)> IdempotencyRecords { get; } = [];
 
-    /// <summary>The number of histories in this run.</summary>
-    public int Histories => _timeline.Eras.Count;
+    /// <summary>The number of timelines in this run.</summary>
+    public int Timelines => _viewLog.Eras.Count;
 
     /// <summary>
     /// The disks that <see cref="Run"/> has rolled back, and how often a node refused writes for that reason.
@@ -264,7 +264,7 @@ internal sealed partial class SimCluster
         QueueClients.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
         CheckRecovered(faultDuration);
-        var checks = new SimChecks(_pump, _applied, _history, _timeline);
+        var checks = new SimChecks(_pump, _applied, _history, _viewLog);
         checks.Run();
         ExpiryChecks = checks.ExpiryChecks;
         if (CollectionClients.IsStarted)
@@ -410,7 +410,7 @@ internal sealed partial class SimCluster
             $"no write succeeds after the faults; {context}"
         );
         _pump.Require(
-            view.OtherInSync && !view.IsContested,
+            view.OtherInSync && !view.IsSplitBrain,
             $"the cluster does not have two masters in sync; {context}"
         );
         _pump.Require(
@@ -424,14 +424,14 @@ internal sealed partial class SimCluster
             masters[0].Disk,
             masters[1].Disk,
             static state => state.Idempotency,
-            InternalKeys.IsIdempotencyRecord,
+            SystemKeys.IsIdempotencyRecord,
             context
         );
         CheckIdempotencyRecords(
             masters[0].Disk,
             masters[1].Disk,
             static state => state.ShortIdempotency,
-            InternalKeys.IsShortIdempotencyRecord,
+            SystemKeys.IsShortIdempotencyRecord,
             context
         );
         CheckDigests(masters, context);
@@ -446,11 +446,11 @@ internal sealed partial class SimCluster
             foreach (SimNode node in Nodes)
             {
                 ReadResult? read = node.Node!.FindManyLocallyAsync([key], long.MaxValue).AsTask().Result[0];
-                CheckCopy(node.Name, read?.Entry, live, context);
+                CheckCached(node.Name, read?.Entry, live, context);
             }
 
             LookupResult found = Gateway.Find(key);
-            CheckCopy(Gateway.Name, found.Satisfies(default, MaxStaleness) ? found.Entry : null, live, context);
+            CheckCached(Gateway.Name, found.Satisfies(default, MaxStaleness) ? found.Entry : null, live, context);
         }
     }
 
@@ -501,10 +501,10 @@ internal sealed partial class SimCluster
         }
     }
 
-    // Checks only writes of the current history.
+    // Checks only writes of the current timeline.
     private void CheckNotLost(string key, Entry? stored, string context)
     {
-        LogPosition version = _history.NewestVersion(key, _timeline.Current);
+        LogPosition version = _history.NewestVersion(key, _viewLog.Current);
         if (version == LogPosition.Zero)
         {
             return;
@@ -522,11 +522,11 @@ internal sealed partial class SimCluster
         );
     }
 
-    // Every outdated copy must be dropped by now. Otherwise it would be served forever.
-    private void CheckCopy(string name, Entry? copy, Entry? stored, string context) =>
+    // Every stale cached entry must be dropped by now. Otherwise it would be served forever.
+    private void CheckCached(string name, Entry? cached, Entry? stored, string context) =>
         _pump.Require(
-            copy is null || Equals(copy, stored),
-            $"{name} serves {copy}, the masters have {stored}; {context}"
+            cached is null || Equals(cached, stored),
+            $"{name} serves {cached}, the masters have {stored}; {context}"
         );
 
     [LoggerMessage(1, LogLevel.Information, "Killed {Node} for {Time}")]

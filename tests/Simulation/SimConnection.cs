@@ -3,15 +3,15 @@ using Diststore.Server.Redis.Sessions;
 namespace Diststore.Simulation;
 
 /// <summary>The Redis port of one process. Its sessions and its polls pause and die with that process.</summary>
-internal sealed class SimRedisPort(SimNode node, Backend backend)
+internal sealed class SimRedisPort(SimNode node, RedisServices services)
 {
     public SimNode Node => node;
 
     public SimScheduler Scheduler { get; } = node.Scheduler;
 
-    public Backend Backend => backend;
+    public RedisServices RedisServices => services;
 
-    /// <summary>The virtual time at which the last slow command of this process has ended, with its receipt.</summary>
+    /// <summary>The virtual time at which the last slow command of this process has ended, with its ack.</summary>
     public long SlowUntil { get; set; }
 }
 
@@ -24,10 +24,10 @@ internal sealed class SimRequest(string command)
     public TaskCompletionSource<string[]?> Reply { get; } = new();
 
     /// <summary>
-    /// The virtual times from the start of the last attempt until its receipt was settled. Null if the process has
-    /// died or was slow meanwhile, so that the receipt may have stayed.
+    /// The virtual times from the start of the last attempt until its pop was acked or requeued. Null if the process
+    /// has died or was slow meanwhile, so that the unacked pop may have stayed.
     /// </summary>
-    public (long From, long Until)? Settled { get; set; }
+    public (long From, long Until)? Resolved { get; set; }
 
     public override string ToString() => command;
 }
@@ -40,11 +40,11 @@ internal sealed class SimRequest(string command)
 /// <param name="port">The process.</param>
 /// <param name="onPopped">Called when a reply with elements is written, before it is sent.</param>
 internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConnection> onPopped)
-    : SimClient(port.Backend)
+    : SimClient(port.RedisServices)
 {
     private const int MaxLatencyMicroseconds = 3000;
 
-    // A run that fails takes longer than this.
+    // A pipeline that fails takes longer than this.
     private static readonly TimeSpan SlowTime = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan KeepAlivePeriod = TimeSpan.FromMilliseconds(200);
 
@@ -120,8 +120,8 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
             port.SlowUntil = pump.Now;
         }
 
-        // A run that fails drops the waiting receipts of other connections too.
-        request.Settled = port.SlowUntil < began ? (began, pump.Now) : null;
+        // A pipeline that fails drops the waiting acks of other connections too.
+        request.Resolved = port.SlowUntil < began ? (began, pump.Now) : null;
     }
 
     private void ReceiveAtClient(SimRequest request, byte[] reply, TaskCompletionSource<bool>? acknowledgement)

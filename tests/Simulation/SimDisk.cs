@@ -30,7 +30,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
 
     /// <summary>
     /// Loses the writes of a part of the log, so that earlier ones are back, or changes their values. The state
-    /// remains, as after a hole in the log of a real engine.
+    /// remains, as after a hole in RocksDB's log.
     /// </summary>
     /// <param name="mayHit">Selects the keys that may be lost or changed.</param>
     public void Corrupt(Func<string, bool> mayHit)
@@ -87,7 +87,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     {
         foreach (Batch batch in batches)
         {
-            applied.Record(Content.State.History, batch);
+            applied.Record(Content.State.Timeline, batch);
         }
     }
 
@@ -178,11 +178,11 @@ internal sealed record SimBackup(StoreState Restored, IReadOnlyList<Entry> Entri
 /// Every write that any node applied. Throws if two nodes apply different writes at one sequence, or if two writes have
 /// the same version.
 /// </summary>
-/// <param name="versionsAreUnique">False if two histories can start independently, so that their versions
+/// <param name="versionsAreUnique">False if two timelines can start independently, so that their versions
 /// collide.</param>
 internal sealed class AppliedLog(bool versionsAreUnique)
 {
-    private readonly Dictionary<(Guid History, long Sequence), Entry> _entries = [];
+    private readonly Dictionary<(Guid Timeline, long Sequence), Entry> _entries = [];
     private readonly Dictionary<LogPosition, Entry> _byVersion = [];
     private readonly Dictionary<string, List<Entry>> _byKey = new(StringComparer.Ordinal);
 
@@ -198,12 +198,12 @@ internal sealed class AppliedLog(bool versionsAreUnique)
     /// <summary>The highest sequence of all entries.</summary>
     public long LastSequence { get; private set; }
 
-    public void Record(Guid history, Batch batch)
+    public void Record(Guid timeline, Batch batch)
     {
         foreach (Entry entry in batch.Entries)
         {
             LastSequence = Math.Max(LastSequence, entry.Version.Sequence);
-            if (_entries.TryAdd((history, entry.Version.Sequence), entry))
+            if (_entries.TryAdd((timeline, entry.Version.Sequence), entry))
             {
                 if (
                     versionsAreUnique
@@ -220,10 +220,10 @@ internal sealed class AppliedLog(bool versionsAreUnique)
             }
             else
             {
-                Entry other = _entries[(history, entry.Version.Sequence)];
+                Entry other = _entries[(timeline, entry.Version.Sequence)];
                 if (CanLoseWrites && other.Version.Epoch != entry.Version.Epoch)
                 {
-                    _entries[(history, entry.Version.Sequence)] = entry;
+                    _entries[(timeline, entry.Version.Sequence)] = entry;
                     EntriesOf(entry.Key).Add(entry);
                 }
                 else if (!other.Equals(entry))

@@ -30,7 +30,7 @@ internal sealed partial class SimFaults
                 return;
             }
 
-            if (!IsStable() || storage.Committed is not { } stored || stored.History != storage.View!.History)
+            if (!IsStable() || storage.Committed is not { } stored || stored.Timeline != storage.View!.Timeline)
             {
                 RollBackDiskWhenStable();
                 return;

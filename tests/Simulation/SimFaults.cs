@@ -31,7 +31,7 @@ internal sealed partial class SimFaults(
         storage.ViewStored += OnView;
         cluster.Clients.WriteAcknowledged = OnAcknowledged;
         cluster.QueueClients.Popped = node => InterruptJob(node, probability: 0.03, TimeSpan.Zero);
-        cluster.QueueClients.Receipts.Swept = OnReceiptSwept;
+        cluster.QueueClients.UnackedPops.Swept = OnPopRequeued;
         pump.Schedule(TimeSpan.FromSeconds(1), InjectNext);
         pump.Schedule(TimeSpan.FromSeconds(1), InjectNextAtGateway);
         (storage as SimVoters)?.Disturb(until);
@@ -111,7 +111,7 @@ internal sealed partial class SimFaults(
         }
     }
 
-    private void OnReceiptSwept()
+    private void OnPopRequeued()
     {
         if (storage.View is { } view)
         {

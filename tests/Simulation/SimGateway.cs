@@ -9,14 +9,14 @@ using Diststore.Core.Nodes.Reads;
 
 namespace Diststore.Simulation;
 
-/// <summary>A gateway with a copy cache. It has no store, takes no role and sends no datagrams.</summary>
+/// <summary>A gateway with a local cache. It has no store, takes no role and sends no datagrams.</summary>
 internal sealed class SimGateway : SimHost
 {
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(1.5);
 
     private readonly SimNetwork _network;
     private SimClock _clock = null!;
-    private LocalCache? _copies;
+    private LocalCache? _cache;
     private CachedReads? _reads;
     private string? _source;
 
@@ -42,8 +42,8 @@ internal sealed class SimGateway : SimHost
         Start();
     }
 
-    /// <summary>Returns the cached copy of a key, if any.</summary>
-    public LookupResult Find(string key) => _copies?.Find(key) ?? default;
+    /// <summary>Returns the cached entry of a key, if any.</summary>
+    public LookupResult Find(string key) => _cache?.Find(key) ?? default;
 
     /// <summary>Reads a key. The task completes on the gateway's scheduler.</summary>
     public Task<ReadResult> GetAsync(string key, ReadOptions options) =>
@@ -63,7 +63,7 @@ internal sealed class SimGateway : SimHost
                 node => node.WriteAsync(write).AsTask(),
                 new WriteResult(WriteOutcome.Unknown, default, Name)
             );
-            _copies!.OnWritten(Transaction.Of(write), result, _clock.GetElapsedTime(sent));
+            _cache!.OnWritten(Transaction.Of(write), result, _clock.GetElapsedTime(sent));
             return result;
         });
 
@@ -71,9 +71,9 @@ internal sealed class SimGateway : SimHost
     public void Start()
     {
         _clock = SimClock.Drifting(Pump, Scheduler);
-        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
+        _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(
-            _copies,
+            _cache,
             Name,
             SimCluster.MaxStaleness,
             _clock,
@@ -84,7 +84,7 @@ internal sealed class SimGateway : SimHost
                 ),
             static _ => throw new NotSupportedException()
         );
-        var poller = new GatewayInvalidationPoller(_copies, SimCluster.MaxStaleness, _clock, PollAsync);
+        var poller = new GatewayInvalidationPoller(_cache, SimCluster.MaxStaleness, _clock, PollAsync);
         Service = this;
         Scheduler.Post(() => poller.RunAsync(CancellationToken.None));
     }

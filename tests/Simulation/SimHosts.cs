@@ -17,7 +17,7 @@ internal sealed class SimNode(
     int number,
     SimNetwork network,
     AppliedLog applied,
-    SimTimeline timeline,
+    SimViewLog viewLog,
     ILoggerFactory logs
 ) : SimHost(pump, name, number)
 {
@@ -84,7 +84,11 @@ internal sealed class SimNode(
             StoreGeneration++;
         }
 
-        _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Stores = _quarantine };
+        _store = new SimStore(_disk, Pump, _clock)
+        {
+            TimelineStarted = viewLog.OnTimelineStarted,
+            Stores = _quarantine,
+        };
         SimClock clock = _clock;
         CommandThread = new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 3);
         var node = new Node(
@@ -105,7 +109,7 @@ internal sealed class SimNode(
         );
         node.Failed += e => Failed?.Invoke(this, e);
         Service = node;
-        timeline.Add(node.Id, _clock);
+        viewLog.Add(node.Id, _clock);
         Scheduler.Post(() => JoinAsync(node));
     }
 

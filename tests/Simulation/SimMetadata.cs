@@ -22,7 +22,7 @@ internal sealed class SimMetadata
     // The length of the longest history that was seen until then.
     private readonly List<(long Ended, int Length)> _seen = [];
     private int[] _longest = [];
-    private readonly Dictionary<int, ChangeOutcome> _outcomes = [];
+    private readonly Dictionary<int, ProposalOutcome> _outcomes = [];
     private int _appended;
     private int _changes; // of the voters, under way
     private bool _isHealed;
@@ -42,7 +42,7 @@ internal sealed class SimMetadata
     }
 
     /// <summary>Appends that were acknowledged.</summary>
-    public int Done => _outcomes.Values.Count(static outcome => outcome == ChangeOutcome.Done);
+    public int Done => _outcomes.Values.Count(static outcome => outcome == ProposalOutcome.Done);
 
     /// <summary>Changes of the voters that were acknowledged.</summary>
     public int VoterChanges { get; private set; }
@@ -106,11 +106,11 @@ internal sealed class SimMetadata
             }
 
             int number = ++_appended;
-            _outcomes[number] = ChangeOutcome.Unknown;
+            _outcomes[number] = ProposalOutcome.Unknown;
             began = _pump.Now;
             byte[] content = [.. read.View.Content, .. BitConverter.GetBytes(number)];
             var change = new DocumentChange(RandomIds.Create(_pump.Random), DocumentKind.View, read.View.Tag, content);
-            ChangeReply reply = await CallAsync(machine, clock, voter => voter.ChangeAsync(change));
+            ProposalReply reply = await CallAsync(machine, clock, voter => voter.ChangeAsync(change));
             _outcomes[number] = reply.Outcome;
             See(began, reply.Value);
         }
@@ -138,8 +138,8 @@ internal sealed class SimMetadata
             }
 
             var change = new VotersChange(RandomIds.Create(_pump.Random), read.Voters.Number, [.. members]);
-            ChangeReply reply = await CallAsync(machine, clock, voter => voter.ChangeAsync(change));
-            VoterChanges += reply.Outcome == ChangeOutcome.Done ? 1 : 0;
+            ProposalReply reply = await CallAsync(machine, clock, voter => voter.ChangeAsync(change));
+            VoterChanges += reply.Outcome == ProposalOutcome.Done ? 1 : 0;
         }
         finally
         {
@@ -362,14 +362,14 @@ internal sealed class SimMetadata
         TimeSpan last = TimeSpan.FromTicks(_seen.LastOrDefault().Ended);
         _pump.Require(last > faults + (Recovery / 2), $"nothing answers after the faults; last at {last}");
         _pump.Require(_longest.Distinct().Count() == _longest.Length, $"an append was done twice: {Text(_longest)}");
-        foreach ((int number, ChangeOutcome outcome) in _outcomes)
+        foreach ((int number, ProposalOutcome outcome) in _outcomes)
         {
             _pump.Require(
-                outcome != ChangeOutcome.Done || _longest.Contains(number),
+                outcome != ProposalOutcome.Done || _longest.Contains(number),
                 $"{number} was appended, but is lost: {Text(_longest)}"
             );
             _pump.Require(
-                outcome != ChangeOutcome.Refused || !_longest.Contains(number),
+                outcome != ProposalOutcome.Refused || !_longest.Contains(number),
                 $"{number} was refused, but is there: {Text(_longest)}"
             );
         }

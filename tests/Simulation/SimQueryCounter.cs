@@ -49,5 +49,5 @@ internal sealed class SimQueryCounter(ICommandEngine engine, AppliedLog applied)
     }
 
     private bool HasChanged(string key, KeyState read) =>
-        applied.EntriesOf(key).Exists(entry => entry.Version > read.Head?.Version);
+        applied.EntriesOf(key).Exists(entry => entry.Version > read.Header?.Version);
 }

@@ -13,8 +13,8 @@ namespace Diststore.Simulation;
 internal sealed class SimQueueClients(
     Pump pump,
     IReadOnlyList<SimNode> nodes,
-    SimReceipts receipts,
-    SimTimeline timeline
+    SimUnackedPops unackedPops,
+    SimViewLog viewLog
 )
 {
     private const int MaxPauseMilliseconds = 900; // between two bursts of a producer
@@ -53,7 +53,7 @@ internal sealed class SimQueueClients(
     /// <summary>Called when a node has written a reply with jobs, before it is sent.</summary>
     public Action<SimNode>? Popped { get; set; }
 
-    public SimReceipts Receipts => receipts;
+    public SimUnackedPops UnackedPops => unackedPops;
 
     public int DeliveredJobs => _delivered.Count;
 
@@ -80,7 +80,7 @@ internal sealed class SimQueueClients(
         }
     }
 
-    /// <summary>Checks all replies. All receipts must have been due for some seconds.</summary>
+    /// <summary>Checks all replies. All unacked pops must have been due for some seconds.</summary>
     public void Check()
     {
         string[] lost = [.. _pushed.Except(_delivered)];
@@ -88,30 +88,31 @@ internal sealed class SimQueueClients(
         string[] refused = [.. _delivered.Except(_mayBePushed)];
         pump.Require(refused.Length == 0, $"these jobs were not pushed: {string.Join(' ', refused)}");
 
-        // After an undisturbed delivery, the receipt is deleted, and so the job is gone.
+        // After an undisturbed delivery, the unacked pop is deleted, and so the job is gone.
         var finished = new HashSet<string>(StringComparer.Ordinal);
         foreach ((SimRequest pop, string job) in _deliveries)
         {
-            pump.Require(MayHaveKeptReceipt(pop) || finished.Add(job), $"no fault explains the duplicate of {job}");
+            pump.Require(MayHaveUnackedPop(pop) || finished.Add(job), $"no fault explains the duplicate of {job}");
         }
 
         // An attempt may take a job only if that is undone before the reply.
         foreach ((SimRequest pop, long sequence) in _emptyReplies)
         {
-            Entry[] entries = [.. receipts.EntriesOf(pop)];
+            Entry[] entries = [.. unackedPops.EntriesOf(pop)];
             int undone = entries.Count(entry => entry.IsTombstone && entry.Version.Sequence <= sequence);
             int taken = entries.Count(static entry => !entry.IsTombstone);
             pump.Require(taken <= undone, $"{pop} has taken a job, but replied {pop.Reply.Task.Result![0]}");
         }
     }
 
-    // The wall clocks differ by hours. So a receipt can be due at once at another primary, or after a clock is set.
-    private bool MayHaveKeptReceipt(SimRequest pop)
+    // The wall clocks differ by hours. So an unacked pop can be due at once at another primary, or after a clock is
+    // set.
+    private bool MayHaveUnackedPop(SimRequest pop)
     {
-        Entry? receipt = receipts.EntriesOf(pop).LastOrDefault(static entry => !entry.IsTombstone);
-        pump.Require(receipt is not null, $"{pop} has taken a job without a receipt");
-        return pop.Settled is not { } settled
-            || timeline.FindPrimaryClock(receipt!.Version, settled.From, settled.Until) is null;
+        Entry? unacked = unackedPops.EntriesOf(pop).LastOrDefault(static entry => !entry.IsTombstone);
+        pump.Require(unacked is not null, $"{pop} has taken a job without storing an unacked pop");
+        return pop.Resolved is not { } resolved
+            || viewLog.FindPrimaryClock(unacked!.Version, resolved.From, resolved.Until) is null;
     }
 
     private void StartClient(Func<SimClock, Task> run)
@@ -136,14 +137,14 @@ internal sealed class SimQueueClients(
 
         if (!_ports.TryGetValue(node.Node!, out SimRedisPort? port))
         {
-            var backend = new Backend(
+            var services = new RedisServices(
                 node.Node!,
                 node.Clock,
                 pump.Random,
                 NullLogger.Instance,
                 SimRedisClients.MaxValueBytes
             );
-            port = new SimRedisPort(node, backend);
+            port = new SimRedisPort(node, services);
             _ports[node.Node!] = port;
         }
 
@@ -288,7 +289,7 @@ internal sealed class SimQueueClients(
                 reply is ["*-1"] || (!IsHealthy && reply[0].StartsWith("-LOADING", StringComparison.Ordinal));
             pump.Require(isEmpty, $"{pop} has replied {reply[0]}");
             pump.Require(isTimeUp, $"{pop} has replied {reply[0]} before its timeout");
-            _emptyReplies.Add((pop, receipts.LastSequence));
+            _emptyReplies.Add((pop, unackedPops.LastSequence));
         }
     }
 

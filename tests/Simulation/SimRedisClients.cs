@@ -10,7 +10,7 @@ namespace Diststore.Simulation;
 
 /// <summary>
 /// Clients that send pipelines and transactions to sessions of the Redis protocol, and never repeat one. Each pipeline
-/// counts as one operation on a number, so the checker finds a run that was reordered, split or done twice. A new key
+/// counts as one operation on a number, so the checker finds one that was reordered, split or done twice. A new key
 /// is used every few seconds.
 /// </summary>
 internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, History history)
@@ -48,7 +48,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
                     continue;
                 }
 
-                var backend = new Backend(
+                var services = new RedisServices(
                     pump.Pick(candidates).Node!,
                     clock,
                     pump.Random,
@@ -58,7 +58,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
                 // Concurrent sessions of one process share requests.
                 int sessions = pump.Random.Next(1, MaxSessionsAtOnce + 1);
-                Task[] running = [.. Enumerable.Range(0, sessions).Select(_ => RunSessionAsync(backend, number))];
+                Task[] running = [.. Enumerable.Range(0, sessions).Select(_ => RunSessionAsync(services, number))];
                 foreach (Task session in running)
                 {
                     await session;
@@ -71,8 +71,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     public Task<string[]> SendOnceAsync(Node node, string[] commands, int maxValueBytes = MaxValueBytes)
     {
         var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
-        var backend = new Backend(node, clock, pump.Random, NullLogger.Instance, maxValueBytes);
-        return SendAsync(new SimClient(backend), commands);
+        var services = new RedisServices(node, clock, pump.Random, NullLogger.Instance, maxValueBytes);
+        return SendAsync(new SimClient(services), commands);
     }
 
     /// <summary>Splits a command at its spaces.</summary>
@@ -97,13 +97,13 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private static async Task<string[]> SendAsync(SimClient session, params string[] commands) =>
         LinesOf(await session.DispatchAsync(commands.Select(RequestOf)));
 
-    private Task RunSessionAsync(Backend backend, int number)
+    private Task RunSessionAsync(RedisServices services, int number)
     {
-        // Some clients close their connection at once. The runs of the others must not be lost or done twice then.
+        // Some clients close their connection at once. The pipelines of the others must not be lost or done twice then.
         bool isGone = pump.Random.Next(5) == 0;
         string key = $"number-{pump.Now / KeyLifetime.Ticks}";
         int kind = pump.Random.Next(10);
-        var session = new SimClient(backend, readsCopies: kind >= 2);
+        var session = new SimClient(services, usesLocalCache: kind >= 2);
         if (isGone)
         {
             session.Gone.Cancel();
@@ -142,7 +142,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
             long sum = NumberOf(replies[0]);
             pump.Require(
                 NumberOf(replies[1]) == sum && NumberOf(replies[2]) == sum + 1,
-                $"a run was split: {string.Join(' ', replies)}"
+                $"a pipeline was split: {string.Join(' ', replies)}"
             );
             history.Add(
                 key,
@@ -196,7 +196,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task WatchAsync(SimClient session, string key)
     {
         (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
-        _ = await SendAsync(session, $"GET {key}"); // leaves a copy
+        _ = await SendAsync(session, $"GET {key}"); // caches the entry
         string[] read = await SendAsync(session, $"WATCH {key}", $"GET {key}");
         if (!IsAnswered(read))
         {

@@ -26,8 +26,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     private Task _tail = Task.CompletedTask;
     private StoreFailedException? _failure;
 
-    /// <summary>Called when the content of this store becomes the start of a history.</summary>
-    public Action<Guid, MemoryStore>? HistoryStarted { get; init; }
+    /// <summary>Called when the content of this store becomes the start of a timeline.</summary>
+    public Action<Guid, MemoryStore>? TimelineStarted { get; init; }
 
     /// <summary>The stores that the node has set aside.</summary>
     public required SimQuarantine Stores { get; init; }
@@ -56,11 +56,11 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>
         EnqueueAsync(store =>
         {
-            Guid before = store.State.History;
+            Guid before = store.State.Timeline;
             ValueTask<StoreState> state = store.AdoptAsync(view, asPrimary);
-            if (asPrimary && store.State.History != before)
+            if (asPrimary && store.State.Timeline != before)
             {
-                HistoryStarted?.Invoke(view.History, store);
+                TimelineStarted?.Invoke(view.Timeline, store);
             }
 
             return state;
@@ -98,8 +98,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
             return true;
         });
 
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
-        EnqueueAsync(store => store.StartSyncAsync(epoch, kind, history));
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline) =>
+        EnqueueAsync(store => store.StartSyncAsync(epoch, kind, timeline));
 
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
         EnqueueAsync(store => store.WritePageAsync(epoch, after, page), synced: false);
@@ -121,7 +121,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public bool TryRead(string key, out Entry? entry)
     {
         entry = null;
-        bool mayMiss = InternalKeys.IsPage(key) || key.StartsWith(SimQueryClients.KeyPrefix, StringComparison.Ordinal);
+        bool mayMiss = SystemKeys.IsPage(key) || key.StartsWith(SimQueryClients.KeyPrefix, StringComparison.Ordinal);
         bool misses = mayMiss && pump.Random.NextDouble() < CacheMissRate;
         return !misses && disk.Content.TryRead(key, out entry);
     }
@@ -132,10 +132,10 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         disk.Content.ReadSnapshotAsync(keys, maxBytes);
 
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
-        disk.Content.ReadHeadsAsync(keys);
+    public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
+        disk.Content.ReadHeadersAsync(keys);
 
-    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => disk.Content.ScanHeadsAsync(scan);
+    public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) => disk.Content.ScanHeadersAsync(scan);
 
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) =>
         disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) });
@@ -146,7 +146,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
         disk.Content.ReadChangeIndexAsync(since, Math.Min(maxRows, IndexRows));
 
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(
+    public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,
         int limit,
         TaskKind kind = TaskKind.None
@@ -224,8 +224,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         public KeyState Read(string key, bool needsValue) => content.Read(key, needsValue);
 
         // Few headers, so that the deletion of a tree needs several steps.
-        public HeadPage ScanHeads(HeadScan scan) =>
-            content.ScanHeads(scan with { MaxBytes = Math.Min(scan.MaxBytes, 4 * PageBytes) });
+        public HeaderPage ScanHeaders(HeaderScan scan) =>
+            content.ScanHeaders(scan with { MaxBytes = Math.Min(scan.MaxBytes, 4 * PageBytes) });
 
         public void Dispose() => content.Dispose();
     }

@@ -52,7 +52,7 @@ internal abstract class SimViewStorage(Pump pump)
     /// <summary>Checks and records a new view.</summary>
     protected void OnStored(MasterView next, bool replacesNone)
     {
-        MasterView? last = All.FindLast(view => view.History == next.History);
+        MasterView? last = All.FindLast(view => view.Timeline == next.Timeline);
 
         // The registry may restore a lost view unchanged.
         bool isSame = next == last && replacesNone;
@@ -316,10 +316,10 @@ internal sealed class SimVoters : SimViewStorage
                 (Guid)read.Tag!,
                 content
             );
-            ChangeReply reply = await TryAsync(() => register.ChangeAsync(change));
-            return reply.Outcome == ChangeOutcome.Unknown
+            ProposalReply reply = await TryAsync(() => register.ChangeAsync(change));
+            return reply.Outcome == ProposalOutcome.Unknown
                 ? throw new StorageDownException()
-                : reply.Outcome == ChangeOutcome.Done;
+                : reply.Outcome == ProposalOutcome.Done;
         }
 
         private static async Task<T> TryAsync<T>(Func<Task<T>> call)

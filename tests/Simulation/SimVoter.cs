@@ -148,10 +148,10 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
             IReadOnlyDictionary<Guid, long> counts
         ) => CallAsync(v => v.AcceptAsync(voter, ballot, value, counts));
 
-        public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
+        public Task<VoterReply> SaveWriteCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
             CallAsync(async v =>
             {
-                VoterReply reply = await v.KeepCountsAsync(voter, counts);
+                VoterReply reply = await v.SaveWriteCountsAsync(voter, counts);
                 if (reply.IsGranted && network.HostAt(address) is SimVoter { ConfirmedCounts: var confirmed })
                 {
                     foreach ((Guid other, long syncs) in counts)
@@ -165,9 +165,9 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
         public Task<MetadataValue> GetAsync() => CallAsync(v => v.GetAsync());
 
-        public Task<ChangeReply> ChangeAsync(MetadataChange change) => CallAsync(v => v.ChangeAsync(change));
+        public Task<ProposalReply> ChangeAsync(MetadataChange change) => CallAsync(v => v.ChangeAsync(change));
 
-        public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => CallAsync(v => v.ReportAliveAsync(own));
+        public Task<IAmAliveTable> ReportAliveAsync(IAmAlive? own) => CallAsync(v => v.ReportAliveAsync(own));
 
         public Task<VoterInfo> StartNewClusterAsync(long generation) =>
             CallAsync(v => v.StartNewClusterAsync(generation));

@@ -11,18 +11,18 @@ namespace Diststore.Simulation;
 internal sealed class SimWatcher
 {
     private readonly Pump _pump;
-    private readonly SimTimeline _timeline;
+    private readonly SimViewLog _viewLog;
     private readonly ChangeFilter _filter;
-    private readonly Dictionary<string, (EntryHead Head, Entry? Entry)> _state = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (EntryHeader Header, Entry? Entry)> _state = new(StringComparer.Ordinal);
     private readonly SimScheduler _scheduler;
     private readonly SimClock _clock;
     private ResumeToken _resumeToken;
     private bool _hasRelisted;
     private Era _passEra;
 
-    public SimWatcher(Pump pump, SimTimeline timeline, int number, ChangeFilter filter)
+    public SimWatcher(Pump pump, SimViewLog viewLog, int number, ChangeFilter filter)
     {
-        (_pump, _timeline, _passEra, _filter) = (pump, timeline, timeline.Current, filter);
+        (_pump, _viewLog, _passEra, _filter) = (pump, viewLog, viewLog.Current, filter);
         _scheduler = new SimScheduler(pump, $"watcher-{number}", 200 + number);
         _clock = new SimClock(pump, _scheduler, 1, TimeSpan.Zero);
     }
@@ -32,8 +32,10 @@ internal sealed class SimWatcher
     /// <summary>Pages that advanced the watcher beyond their last entry.</summary>
     public int Skipped { get; private set; }
 
-    public EntryHead? Find(string key) =>
-        _state.TryGetValue(key, out (EntryHead Head, Entry? Entry) seen) && !seen.Head.IsTombstone ? seen.Head : null;
+    public EntryHeader? Find(string key) =>
+        _state.TryGetValue(key, out (EntryHeader Header, Entry? Entry) seen) && !seen.Header.IsTombstone
+            ? seen.Header
+            : null;
 
     /// <summary>
     /// Returns true if the watcher and the masters agree on a key. After a new listing, only the versions of expiring
@@ -50,7 +52,8 @@ internal sealed class SimWatcher
     private bool HasSeen(string key, Entry? expected) =>
         expected is null
             ? Find(key) is null
-            : Equals(Find(key), EntryHead.Of(expected)) && (_filter.OmitsValues || expected.Equals(_state[key].Entry));
+            : Equals(Find(key), EntryHeader.Of(expected))
+                && (_filter.OmitsValues || expected.Equals(_state[key].Entry));
 
     public void Start(Func<List<Node>> runningNodes)
     {
@@ -61,7 +64,7 @@ internal sealed class SimWatcher
                 await Task.Delay(TimeSpan.FromMilliseconds(20), _clock);
                 if (runningNodes() is { Count: > 0 } nodes)
                 {
-                    _passEra = _resumeToken.IsStart ? _timeline.Current : _passEra;
+                    _passEra = _resumeToken.IsStart ? _viewLog.Current : _passEra;
                     Task<ChangesResult> read = nodes[_pump.Random.Next(nodes.Count)]
                         .ReadChangesAsync(new ChangesQuery(_resumeToken, TimeSpan.FromSeconds(1), _filter))
                         .AsTask();
@@ -84,7 +87,7 @@ internal sealed class SimWatcher
         {
             bool isPass = _resumeToken.IsStart || _resumeToken.SnapshotThrough != LogPosition.Zero;
             _pump.Require(
-                !isPass || _passEra != _timeline.Current,
+                !isPass || _passEra != _viewLog.Current,
                 $"the first pass was interrupted at {_resumeToken}, but no tombstone was purged"
             );
             Task<(LogPosition Position, List<Entry> Entries)?> start = RelistAsync(
@@ -94,24 +97,24 @@ internal sealed class SimWatcher
             {
                 (_resumeToken, _hasRelisted) = (listed.Position, true);
                 _state.Clear();
-                listed.Entries.ForEach(entry => _state[entry.Key] = (EntryHead.Of(entry), entry));
+                listed.Entries.ForEach(entry => _state[entry.Key] = (EntryHeader.Of(entry), entry));
             }
         }
 
         for (int i = 0; i < changes.Count; i++)
         {
-            Entry? entry = changes.Heads is null ? changes.Entries[i] : null;
-            EntryHead head = changes.Heads?[i] ?? EntryHead.Of(changes.Entries[i]);
+            Entry? entry = changes.Headers is null ? changes.Entries[i] : null;
+            EntryHeader header = changes.Headers?[i] ?? EntryHeader.Of(changes.Entries[i]);
             _pump.Require(
-                head.Version > _resumeToken.Position,
-                $"the watcher received {head.Version} after {_resumeToken}"
+                header.Version > _resumeToken.Position,
+                $"the watcher received {header.Version} after {_resumeToken}"
             );
             _pump.Require(
-                _filter.Matches(head.Key) && _filter.OmitsValues == entry is null,
-                $"the watcher of {_filter} received {head}"
+                _filter.Matches(header.Key) && _filter.OmitsValues == entry is null,
+                $"the watcher of {_filter} received {header}"
             );
-            _resumeToken = changes.TokenAt(head.Version);
-            _state[head.Key] = (head, entry);
+            _resumeToken = changes.TokenAt(header.Version);
+            _state[header.Key] = (header, entry);
             Seen++;
         }
 

@@ -25,8 +25,8 @@ public sealed class WhoHasTests
         }
 
         _cluster.RunFor(TimeSpan.FromSeconds(10));
-        SimNode[] copies = [.. _cluster.Nodes.Where(node => View.RoleOf(node.Node!.Id) == NodeRole.Copies)];
-        (_reader, _holders) = (copies[^1], copies[..^1]); // the first node has copies of what it wrote
+        SimNode[] cacheNodes = [.. _cluster.Nodes.Where(node => View.RoleOf(node.Node!.Id) == NodeRole.Cache)];
+        (_reader, _holders) = (cacheNodes[^1], cacheNodes[..^1]); // the first node has cached what it wrote
     }
 
     private MasterView View => _cluster.Storage.View!;
@@ -90,7 +90,7 @@ public sealed class WhoHasTests
 
     private void AssertRespondsToEveryQuery(string name, ReadOptions options = default)
     {
-        SimNode reader = _cluster.Nodes.Last(node => node.IsUp && View.RoleOf(node.Node!.Id) == NodeRole.Copies);
+        SimNode reader = _cluster.Nodes.Last(node => node.IsUp && View.RoleOf(node.Node!.Id) == NodeRole.Cache);
         var answered = new HashSet<ulong>();
         OnSent(reader, datagram =>
         {

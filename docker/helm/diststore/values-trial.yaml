@@ -10,5 +10,5 @@ resources:
     memory: 768Mi
 settings:
   Data:CacheBytes: 32MiB
-  Copies:MaxBytes: 32MiB
-  Limits:MaxBytesInFlight: 64MiB
+  LocalCache:MaxBytes: 32MiB
+  Limits:MaxClientMemory: 64MiB

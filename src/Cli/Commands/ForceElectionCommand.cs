@@ -5,7 +5,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Makes a node the primary of a new history. May lose acknowledged writes.</summary>
+/// <summary>Makes a node the primary of a new timeline. May lose acknowledged writes.</summary>
 internal sealed class ForceElectionCommand : ClusterCommand
 {
     private const string AcceptOptionName = "--accept-data-loss";
@@ -58,7 +58,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
         }
 
         ClusterState state = await client.Cluster.ForceElectionAsync(node, acceptDataLoss: true, cancellationToken);
-        string sentence = $"{node} begins a new history with its data: {ClusterText.DescribeMasters(state)}.";
+        string sentence = $"{node} begins a new timeline with its data: {ClusterText.DescribeMasters(state)}.";
         return await PrintAsync(parsed, ClusterText.Output(state), sentence);
     }
 
@@ -82,8 +82,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
 
     private static string DescribeLoss(string node, ClusterState state)
     {
-        IReadOnlyList<NodeRow> rows = NodeRow.Of(state);
-        NodeRow? chosen = rows.FirstOrDefault(row => row.Name == node);
+        IReadOnlyList<NodeSummary> rows = NodeSummary.Of(state);
+        NodeSummary? chosen = rows.FirstOrDefault(row => row.Name == node);
         string text = $"The cluster loses all writes that {node} does not have";
         if (chosen?.Node is { IsReachable: true, Last: { } last })
         {
@@ -101,7 +101,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
         }
 
         text += $". All other nodes replace their data with that of {node}.";
-        NodeRow? mostAdvanced = rows.MaxBy(EndOfLog);
+        NodeSummary? mostAdvanced = rows.MaxBy(EndOfLog);
         if (mostAdvanced is not null && EndOfLog(mostAdvanced).CompareTo(EndOfLog(chosen)) > 0)
         {
             text +=
@@ -113,6 +113,6 @@ internal sealed class ForceElectionCommand : ClusterCommand
 
     // Returns the last position in a node's log, or (0, 0) if it is unknown. Nodes are compared by this position,
     // because a node's number of keys does not show which writes the node lacks.
-    private static (long Epoch, long Sequence) EndOfLog(NodeRow? row) =>
+    private static (long Epoch, long Sequence) EndOfLog(NodeSummary? row) =>
         EntryVersion.ParseOrNull(row?.LastLogPosition)?.Position ?? (Epoch: 0, Sequence: 0);
 }

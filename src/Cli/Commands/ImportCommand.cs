@@ -43,7 +43,7 @@ internal sealed class ImportCommand : ClusterCommand
     };
     private readonly Option<string?> _toPasswordFile = new("--to-password-file")
     {
-        Description = "With --to: file with the password or token of the target in its first line.",
+        Description = "With --to: file with the password or access token of the target in its first line.",
         HelpName = "FILE",
     };
     private readonly Option<string?> _match = new("--match")

@@ -5,7 +5,6 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Increments a number.</summary>
 internal sealed class IncrCommand : ClusterCommand
 {
     private readonly Argument<string> _key = EntryOptions.Key();

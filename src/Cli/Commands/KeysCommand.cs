@@ -5,7 +5,6 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Lists keys.</summary>
 internal sealed class KeysCommand : ClusterCommand
 {
     private readonly Argument<string?> _prefix = new("prefix")

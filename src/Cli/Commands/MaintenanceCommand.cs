@@ -48,7 +48,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
             throw new UsageException("give either --for TIME or --end");
         }
 
-        // With --end the duration is zero. A duration of zero ends the reservation.
+        // With --end the duration is zero. A duration of zero ends the restart grace.
         TimeSpan duration = durationText is null ? TimeSpan.Zero : ParseDuration(durationText);
 
         ClusterState state = await client.Cluster.SetMaintenanceAsync(node, duration, cancellationToken);

@@ -22,13 +22,11 @@ internal abstract class CliCommand : Command
     /// <summary>Complete command lines.</summary>
     public IReadOnlyList<string> Examples { get; }
 
-    /// <summary>The input and output.</summary>
     protected Terminal Terminal => Shared.Terminal;
 
     /// <summary>The options of all commands.</summary>
     protected SharedOptions Shared { get; }
 
-    /// <summary>Returns the output format.</summary>
     protected OutputKind OutputOf(ParseResult parsed) => Shared.OutputOf(parsed);
 
     /// <summary>Prints a result in the chosen output format, and returns the exit code for success.</summary>
@@ -48,7 +46,6 @@ internal abstract class CliCommand : Command
         return ExitCode.Success;
     }
 
-    /// <summary>Adds arguments and options.</summary>
     protected void AddParameters(params ReadOnlySpan<Symbol> symbols)
     {
         foreach (Symbol symbol in symbols)

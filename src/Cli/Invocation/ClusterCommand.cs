@@ -72,7 +72,7 @@ internal abstract class ClusterCommand(string name, string description, SharedOp
     [SuppressMessage(
         "Reliability",
         "CA2000:Dispose objects before losing scope",
-        Justification = "The client lives until the process ends."
+        Justification = "The client lives until the process exits."
     )]
     protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
         RunAsync(Shared.CreateClient(parsed, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);

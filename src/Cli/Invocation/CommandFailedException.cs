@@ -3,6 +3,5 @@ namespace Diststore.Cli.Invocation;
 /// <summary>A command failed with a message for the user and an <see cref="ExitCode"/>.</summary>
 internal class CommandFailedException(int code, string message, Exception? cause = null) : Exception(message, cause)
 {
-    /// <summary>The exit code.</summary>
     public int Code { get; } = code;
 }

@@ -36,7 +36,6 @@ internal static class EntryJson
         return Encoding.UTF8.GetString(buffer.WrittenSpan);
     }
 
-    /// <summary>Creates a writer for lines.</summary>
     public static Utf8JsonWriter Writer(IBufferWriter<byte> to) => new(to, Options);
 
     /// <summary>

@@ -5,7 +5,6 @@ namespace Diststore.Cli.Invocation;
 /// <summary>Arguments and options of several commands.</summary>
 internal static class EntryOptions
 {
-    /// <summary>The key argument.</summary>
     public static Argument<string> Key() =>
         new("key") { Description = "1 to 1,024 bytes of UTF-8. Slashes are allowed.", HelpName = "KEY" };
 

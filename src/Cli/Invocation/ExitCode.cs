@@ -8,7 +8,6 @@ namespace Diststore.Cli.Invocation;
 /// </summary>
 internal static class ExitCode
 {
-    /// <summary>Success.</summary>
     public const int Success = 0;
 
     /// <summary>A negative answer: the key does not exist, or a condition does not hold.</summary>

@@ -3,7 +3,6 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>The output formats.</summary>
 internal enum OutputKind
 {
     /// <summary>Aligned columns with headings, for people.</summary>
@@ -89,7 +88,6 @@ internal sealed class SharedOptions(Terminal terminal)
         }
     }
 
-    /// <summary>Returns the output format.</summary>
     public OutputKind OutputOf(ParseResult parsed) =>
         parsed.GetValue(_output) switch
         {
@@ -155,7 +153,7 @@ internal sealed class SharedOptions(Terminal terminal)
 
     private static string WithScheme(string url) => url.Contains("://") ? url : $"http://{url}";
 
-    /// <summary>Returns the token or password in the first line of a file, or null without a file.</summary>
+    /// <summary>Returns the access token or password in the first line of a file, or null without a file.</summary>
     public static string? ReadSecret(string? file)
     {
         if (file is null)

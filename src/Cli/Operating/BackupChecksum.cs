@@ -9,7 +9,6 @@ internal sealed class BackupChecksum : IDisposable
     private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
     private readonly List<byte> _tail = []; // the last bytes so far; not hashed yet, because they may be the checksum
 
-    /// <summary>Adds the next bytes.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         _tail.AddRange(bytes);

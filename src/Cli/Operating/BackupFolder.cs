@@ -12,7 +12,7 @@ internal sealed record RotationResult(IReadOnlyList<string> Deleted, int FutureD
 /// <summary>A folder of backups, which are named by their time: <c>diststore-20270102T030405Z.backup</c>.</summary>
 internal static partial class BackupFolder
 {
-    // A running backup writes constantly. So if a partial file has not changed for this long, its writer has ended.
+    // A running backup writes constantly. So if a partial file has not changed for this long, its writer has exited.
     private static readonly TimeSpan AbandonedAfter = TimeSpan.FromDays(1);
 
     /// <summary>Returns the path for a backup that begins at the given time.</summary>

@@ -21,7 +21,7 @@ internal static class ClusterText
     public static string Table(ClusterState state)
     {
         string[] columnTitles = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
-        string[][] rows = [columnTitles, .. NodeRow.Of(state).Select(Cells)];
+        string[][] rows = [columnTitles, .. NodeSummary.Of(state).Select(Cells)];
         int[] widths = [.. columnTitles.Select((_, column) => rows.Max(row => row[column].Length))];
         return string.Join('\n', SummaryLines(state).Concat(rows.Select(Align)));
 
@@ -30,12 +30,12 @@ internal static class ClusterText
     }
 
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
-    public static string Plain(ClusterState state) => string.Join('\n', NodeRow.Of(state).Select(PlainLine));
+    public static string Plain(ClusterState state) => string.Join('\n', NodeSummary.Of(state).Select(PlainLine));
 
     /// <summary>Returns the state for JSON: the properties that the API sends, and some computed ones.</summary>
     public static ClusterOutput Output(ClusterState state)
     {
-        IEnumerable<NodeRow> liveRows = NodeRow.Of(state).Where(static row => row.Node is not null);
+        IEnumerable<NodeSummary> liveRows = NodeSummary.Of(state).Where(static row => row.Node is not null);
         return new ClusterOutput(
             state.Masters,
             liveRows.Select(static row => OutputOf(row, row.Node!)),
@@ -48,7 +48,7 @@ internal static class ClusterText
         );
     }
 
-    private static string PlainLine(NodeRow row)
+    private static string PlainLine(NodeSummary row)
     {
         long? keyCount = row.Node is { IsReachable: true } ? row.Node.Keys : null;
         string missingSince = row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : "";
@@ -66,7 +66,7 @@ internal static class ClusterText
         );
     }
 
-    private static NodeOutput OutputOf(NodeRow row, NodeState node) =>
+    private static NodeOutput OutputOf(NodeSummary row, NodeState node) =>
         new(
             row.Name,
             row.Role,
@@ -82,7 +82,7 @@ internal static class ClusterText
             row.SyncedFraction is { } synced ? Math.Round(synced, 3) : null
         );
 
-    private static string[] Cells(NodeRow row)
+    private static string[] Cells(NodeSummary row)
     {
         // A node that does not answer has no key count and no version to show. Its URL is shown nevertheless.
         NodeState? node = row.Node is { IsReachable: true } ? row.Node : null;
@@ -117,7 +117,7 @@ internal static class ClusterText
         }
     }
 
-    private static string StateText(NodeRow row) =>
+    private static string StateText(NodeSummary row) =>
         row switch
         {
             { Missing: { } missing } => missing.StateText(),

@@ -28,13 +28,13 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
         VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(visit(key)))));
 
     /// <summary>Visits each key that still exists.</summary>
-    public Task VisitAsync(Func<KeyHead, Task> visit) =>
+    public Task VisitAsync(Func<KeyHeader, Task> visit) =>
         VisitPagesAsync(async page =>
         {
-            KeyHead?[] heads = await Task.WhenAll(page.Select(HeadWithSizeAsync));
+            KeyHeader?[] headers = await Task.WhenAll(page.Select(HeaderWithSizeAsync));
             List<Task> visits = [];
             long bytes = 0;
-            foreach (KeyHead key in heads.OfType<KeyHead>())
+            foreach (KeyHeader key in headers.OfType<KeyHeader>())
             {
                 visits.Add(CountAsync(visit(key)));
                 bytes += WeightOf(key);
@@ -62,7 +62,7 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     /// <inheritdoc/>
     public void Dispose() => _line.Dispose();
 
-    private static long WeightOf(KeyHead key) =>
+    private static long WeightOf(KeyHeader key) =>
         key.Type switch
         {
             "string" => key.SizeBytes,
@@ -87,17 +87,17 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
         Advance(keys: 1, bytes: 0);
     }
 
-    private async Task<KeyHead?> HeadWithSizeAsync(KeyName key)
+    private async Task<KeyHeader?> HeaderWithSizeAsync(KeyName key)
     {
-        if (await server.HeadAsync(key) is not { } head)
+        if (await server.HeadAsync(key) is not { } header)
         {
             return null;
         }
 
         RedisResult size =
-            head.Type == "string"
+            header.Type == "string"
                 ? await server.CallAsync(key.Database, "STRLEN", key.Bytes)
                 : await server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
-        return head with { SizeBytes = (long?)size ?? 0 };
+        return header with { SizeBytes = (long?)size ?? 0 };
     }
 }

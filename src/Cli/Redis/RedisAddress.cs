@@ -14,7 +14,7 @@ internal sealed record RedisAddress(string Host, int Port, bool UsesTls, string?
     /// <exception cref="UsageException">The URL is invalid.</exception>
     public static RedisAddress Parse(string url, string role)
     {
-        // Uri would reject a password with a slash, as tokens in Base64 have.
+        // Uri would reject a password with a slash, as access tokens in Base64 have.
         (string scheme, string credentials, string server) = Split(url);
         if (
             scheme is not ("redis://" or "rediss://")

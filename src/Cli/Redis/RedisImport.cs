@@ -2,7 +2,9 @@ using Diststore.Cli.Invocation;
 
 namespace Diststore.Cli.Redis;
 
-/// <summary>The steps of an import from one server to another: survey, copy and compare. Each can be repeated.</summary>
+/// <summary>
+/// The steps of an import from one server to another: survey, copy and compare. Each can be repeated.
+/// </summary>
 internal sealed class RedisImport(RedisServer source, RedisServer target, TargetLimits limits, Terminal terminal)
 {
     private const int ProbeLifetimeMilliseconds = 60_000;
@@ -47,7 +49,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     public async Task<bool> SharesDataAsync()
     {
         // A replica could get the probe too late.
-        if (source.Info("master_replid") is { } history && history == target.Info("master_replid"))
+        if (source.Info("master_replid") is { } replicationId && replicationId == target.Info("master_replid"))
         {
             return true;
         }
@@ -112,7 +114,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     /// <summary>Finds the keys that only the target has.</summary>
     public Task FindOthersAsync(KeyFindings different) => VisitOthersAsync("comparing", async key =>
         {
-            if (await target.HeadAsync(key) is { } head && !await HasExpiredAsync(head))
+            if (await target.HeadAsync(key) is { } header && !await HasExpiredAsync(header))
             {
                 different.Add("the source lacks the key", key);
             }
@@ -123,7 +125,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         using var walk = new KeyWalk(target, terminal, activity);
         await walk.VisitNamesAsync(async key =>
         {
-            if (await source.CheckNameAsync(key) is not null || await source.TypeAsync(key) == KeyHead.NoType)
+            if (await source.CheckNameAsync(key) is not null || await source.TypeAsync(key) == KeyHeader.NoType)
             {
                 await visit(key);
             }
@@ -131,7 +133,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     }
 
     // Passes on the parts of a value. Stops and returns the reason if the target cannot take the key.
-    private async Task<string?> ReadSourceAsync(KeyWalk walk, KeyHead key, Func<ValuePart, ValueTask> onPart)
+    private async Task<string?> ReadSourceAsync(KeyWalk walk, KeyHeader key, Func<ValuePart, ValueTask> onPart)
     {
         if (limits.Check(key) is { } keyReason)
         {
@@ -154,7 +156,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         return null;
     }
 
-    private async Task<string?> FindDifferenceAsync(KeyHead key, Digest expected)
+    private async Task<string?> FindDifferenceAsync(KeyHeader key, Digest expected)
     {
         if (await target.HeadAsync(key.Name) is not { } copy)
         {
@@ -183,7 +185,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     }
 
     // The clocks of the servers can differ, so a key can have expired on only one of them.
-    private async Task<bool> HasExpiredAsync(KeyHead key) =>
+    private async Task<bool> HasExpiredAsync(KeyHeader key) =>
         key.ExpiresAt is { } time && time <= Math.Max(await source.TimeAsync(), await target.TimeAsync());
 
     private sealed class Digest

@@ -212,7 +212,7 @@ internal sealed class RedisServer : IAsyncDisposable
     public async Task<string> TypeAsync(KeyName key) => (string)(await CallAsync(key.Database, "TYPE", key.Bytes))!;
 
     /// <summary>Returns the type and the expiry time of a key, or null if it does not exist.</summary>
-    public async Task<KeyHead?> HeadAsync(KeyName key)
+    public async Task<KeyHeader?> HeadAsync(KeyName key)
     {
         const long Never = -1;
         const long Missing = -2;
@@ -221,12 +221,12 @@ internal sealed class RedisServer : IAsyncDisposable
         Task<long> origin = HasExactExpiry ? Task.FromResult(0L) : TimeAsync();
         await Task.WhenAll(type, expiry, origin);
         long time = (long)await expiry;
-        if (time == Missing || await type == KeyHead.NoType)
+        if (time == Missing || await type == KeyHeader.NoType)
         {
             return null;
         }
 
-        return new KeyHead(key, await type, time == Never ? null : await origin + time);
+        return new KeyHeader(key, await type, time == Never ? null : await origin + time);
     }
 
     /// <inheritdoc/>

@@ -4,11 +4,13 @@ using StackExchange.Redis;
 
 namespace Diststore.Cli.Redis;
 
-/// <summary>Reads a stream as the commands that build it: entries, groups, consumers, pending entries and ids.</summary>
+/// <summary>
+/// Reads a stream as the commands that build it: entries, groups, consumers, pending entries and ids.
+/// </summary>
 /// <param name="server">The server that has the stream.</param>
 /// <param name="key">The stream.</param>
 /// <param name="hasCounters">True if both servers know ENTRIESADDED, MAXDELETEDID and ENTRIESREAD.</param>
-internal sealed class StreamParts(RedisServer server, KeyHead key, bool hasCounters)
+internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCounters)
 {
     private static readonly byte[] Zero = Ascii("0");
     private static readonly byte[] Placeholder = Ascii("diststore-import");
@@ -144,17 +146,17 @@ internal sealed class StreamParts(RedisServer server, KeyHead key, bool hasCount
             static entry => new ValuePart("XADD", [(byte[])entry[0]!, .. (byte[][])entry[1]!])
         );
 
-    // A row has the id, the consumer, the idle time and the number of deliveries.
+    // A pending entry has the id, the consumer, the idle time and the number of deliveries.
     private IAsyncEnumerable<(UInt128, ValuePart)> ReadPendingAsync(byte[] group) =>
         ReadRangeAsync(
             "XPENDING",
             (start, count) => [group, start, "+", count],
-            row => new ValuePart(
+            record => new ValuePart(
                 "XCLAIM",
-                [group, (byte[])row[1]!, Zero, (byte[])row[0]!, Ascii("RETRYCOUNT"), Ascii($"{(long)row[3]}")]
+                [group, (byte[])record[1]!, Zero, (byte[])record[0]!, Ascii("RETRYCOUNT"), Ascii($"{(long)record[3]}")]
             )
             {
-                Options = ["IDLE", (long)row[2], "FORCE", "JUSTID"],
+                Options = ["IDLE", (long)record[2], "FORCE", "JUSTID"],
             }
         );
 
@@ -166,15 +168,16 @@ internal sealed class StreamParts(RedisServer server, KeyHead key, bool hasCount
     {
         var pieces = new PieceReader(server, key);
         UInt128 lastId = 0; // no entry has this id
-        RedisResult[] rows;
+        RedisResult[] records;
         do
         {
-            rows = (RedisResult[])(await pieces.ReadAsync(command, count => argumentsFor(Format(lastId + 1), count)))!;
-            foreach (RedisResult row in rows)
+            records = (RedisResult[])
+                (await pieces.ReadAsync(command, count => argumentsFor(Format(lastId + 1), count)))!;
+            foreach (RedisResult record in records)
             {
-                lastId = ParseId(row[0]);
-                yield return (lastId, toPart(row));
+                lastId = ParseId(record[0]);
+                yield return (lastId, toPart(record));
             }
-        } while (rows.Length == pieces.AskedCount && lastId < UInt128.MaxValue);
+        } while (records.Length == pieces.AskedCount && lastId < UInt128.MaxValue);
     }
 }

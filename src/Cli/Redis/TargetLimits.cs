@@ -24,7 +24,7 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
         return new TargetLimits(target, maxStringBytes, latestExpiry);
     }
 
-    public string? Check(KeyHead key)
+    public string? Check(KeyHeader key)
     {
         if (!ValueReader.Knows(key.Type))
         {

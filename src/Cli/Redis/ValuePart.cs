@@ -11,7 +11,9 @@ internal sealed record ValuePart(string Command, params byte[][] Arguments)
     /// <summary>The word between the command and the key, or null.</summary>
     public string? Subcommand { get; init; }
 
-    /// <summary>Further arguments that are not compared, because they change with time or old servers lack them.</summary>
+    /// <summary>
+    /// Further arguments that are not compared, because they change with time or old servers lack them.
+    /// </summary>
     public object[] Options { get; init; } = [];
 
     /// <summary>True if one command can write many such parts.</summary>

@@ -1,7 +1,7 @@
 namespace Diststore.Cli.Redis;
 
 /// <summary>Replaces one key of the target. Joins elements into commands, and pipelines the commands.</summary>
-internal sealed class ValueWriter(RedisServer target, KeyHead key)
+internal sealed class ValueWriter(RedisServer target, KeyHeader key)
 {
     // A node limits the work of one command, and each element of a hash or set can change another page.
     private const int MaxElementsPerCommand = 250;

@@ -22,7 +22,6 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         MaxDepth = 2,
     };
 
-    /// <summary>Writes a line.</summary>
     public static void Write(Utf8JsonWriter json, IBufferWriter<byte> to, DiststoreEntry entry)
     {
         json.Reset(to);

@@ -9,7 +9,6 @@ namespace Diststore.Cli.Transfer;
 /// <param name="connections">The number of concurrent transactions.</param>
 internal sealed class Import(DiststoreClient client, FileLines lines, int connections)
 {
-    /// <summary>The number of stored entries.</summary>
     public long StoredCount { get; private set; }
 
     /// <summary>The number of entries that were skipped, because they had expired.</summary>

@@ -47,7 +47,6 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     // Interlocked, because concurrent calls of StoreAsync set the field.
     private long _learnedBatchLimitBytes = MaxBatchBytes;
 
-    /// <summary>The number of stored entries.</summary>
     public long StoredCount { get; private set; }
 
     /// <summary>Adds an entry. Waits while too many are pending.</summary>

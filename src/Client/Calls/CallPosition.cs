@@ -3,7 +3,7 @@ namespace Diststore.Client;
 /// <summary>
 /// The <c>Idempotency-Position</c> of one write: a log position from before the write's first attempt. The position
 /// lets the primary recognize an attempt that arrives so late that the write's idempotency record may have expired. The
-/// primary refuses such an attempt as outdated. Not thread-safe.
+/// primary refuses such an attempt with <c>position-expired</c>. Not thread-safe.
 /// </summary>
 internal sealed class CallPosition(RecentPosition recent)
 {
@@ -35,8 +35,8 @@ internal sealed class CallPosition(RecentPosition recent)
 
     /// <summary>
     /// Stores the response's position in <see cref="RecentPosition"/>, for later writes. If the primary has refused
-    /// this attempt as outdated and no earlier attempt can have been applied, this write also adopts the response's
-    /// position. The method then returns true, and the write can be sent again.
+    /// this attempt's position as expired and no earlier attempt can have been applied, this write also adopts the
+    /// response's position. The method then returns true, and the write can be sent again.
     /// </summary>
     public bool TryRenew(ServerResponse response, Problem? problem)
     {
@@ -46,7 +46,7 @@ internal sealed class CallPosition(RecentPosition recent)
         }
 
         recent.Update(position);
-        if (problem?.Code != DiststoreProblem.OutdatedPosition || _mayBeApplied)
+        if (problem?.Code != DiststoreProblem.PositionExpired || _mayBeApplied)
         {
             return false;
         }
@@ -61,8 +61,8 @@ internal sealed class CallPosition(RecentPosition recent)
 /// </summary>
 internal sealed class RecentPosition(TimeProvider time)
 {
-    // A new call uses a position of at most this age, so that the position does not become outdated during the call. A
-    // position is outdated once a later idempotency record has expired. The primary keeps each record at least 15 s
+    // A new call uses a position of at most this age, so that the position does not expire during the call. A
+    // position expires once a later idempotency record has expired. The primary keeps each record at least 15 s
     // longer than a call may take (see NodeSettings.ShortIdempotencyRetention in the server), and this age stays safely
     // below that margin.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);

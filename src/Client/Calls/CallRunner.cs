@@ -227,7 +227,7 @@ internal sealed partial class CallRunner(
                 using var response = new ServerResponse(message, options);
                 Problem? problem = await response.ReadProblemAsync(linked.Token).ConfigureAwait(false);
 
-                // The primary refuses a write with a missing or outdated Idempotency-Position, and responds with a
+                // The primary refuses a write with a missing or expired Idempotency-Position, and responds with a
                 // new position. This attempt then sends the write once more, with the new position.
                 bool canResendWithNewPosition = call.Position?.TryRenew(response, problem) == true;
                 if (canResendWithNewPosition && !wasResent)

@@ -50,7 +50,7 @@ public sealed class ClusterOperations
     /// Reserves the role of a master that will be stopped, so that no other node replaces that master.
     /// </summary>
     /// <param name="node">The master's name.</param>
-    /// <param name="duration">Up to one day, in whole seconds. Zero ends the reservation.</param>
+    /// <param name="duration">Up to one day, in whole seconds. Zero ends the restart grace.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <exception cref="DiststoreRequestException">The node is not a master in sync.</exception>
     public Task<ClusterState> SetMaintenanceAsync(
@@ -68,7 +68,7 @@ public sealed class ClusterOperations
         );
     }
 
-    /// <summary>Makes a node the primary of a new history. Acknowledged writes may be lost.</summary>
+    /// <summary>Makes a node the primary of a new timeline. Acknowledged writes may be lost.</summary>
     /// <param name="node">The node's name.</param>
     /// <param name="acceptDataLoss">
     /// If false, the cluster refuses the election, and the refusal describes each node's data.

@@ -36,9 +36,6 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
 /// <summary>The state of the masters.</summary>
 public sealed record MastersState
 {
-    /// <summary>A member of the API's response that is always 0. It carries no information.</summary>
-    public required long Number { get; init; }
-
     /// <summary>The epoch of the current view. Each new view has a higher epoch.</summary>
     public required long Epoch { get; init; }
 
@@ -87,7 +84,7 @@ public sealed record NodeState
     public required string Name { get; init; }
 
     /// <summary>
-    /// <c>primary</c>, <c>secondary</c>, <c>learner</c>, or <c>copies</c> for a node that is not a master.
+    /// <c>primary</c>, <c>secondary</c>, <c>learner</c>, or <c>cache</c> for a node that is not a master.
     /// </summary>
     public required string Role { get; init; }
 

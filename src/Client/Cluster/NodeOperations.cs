@@ -23,8 +23,8 @@ public sealed class NodeOperations
     }
 
     /// <summary>
-    /// Reads a key from this node only: from a master's store, a copy or a local-only entry. Returns null if the node
-    /// does not have the key.
+    /// Reads a key from this node only: from a master's store, the local cache or a local-only entry. Returns null if
+    /// the node does not have the key.
     /// </summary>
     /// <exception cref="DiststoreException">The node is unknown or did not respond.</exception>
     public Task<DiststoreEntry?> GetAsync(string key, CancellationToken cancellationToken = default) =>

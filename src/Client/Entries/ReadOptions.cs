@@ -48,7 +48,7 @@ public sealed record ReadOptions : CallOptions
     /// </summary>
     public bool OnlyIfCached { get; init; }
 
-    /// <summary>Indicates whether the node must not keep a copy of the value.</summary>
+    /// <summary>Indicates whether the node must not cache the value.</summary>
     public bool NoStore { get; init; }
 
     /// <summary>

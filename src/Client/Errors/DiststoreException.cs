@@ -68,7 +68,7 @@ public sealed class DiststoreResponseException : DiststoreException
 }
 
 /// <summary>
-/// The requested changes are no longer available, or belong to another history. Read the current entries and start a
+/// The requested changes are no longer available, or belong to another timeline. Read the current entries and start a
 /// new watch, or use <see cref="DiststoreClient.FollowAsync"/>.
 /// </summary>
 public sealed class DiststoreChangesGoneException : DiststoreException

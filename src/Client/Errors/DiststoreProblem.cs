@@ -55,7 +55,7 @@ public static class DiststoreProblem
     public const string IdempotencyKeyReused = "key-reused";
 
     /// <summary>The cluster may have forgotten an earlier attempt of the write. This attempt was not applied.</summary>
-    public const string OutdatedPosition = "outdated-position";
+    public const string PositionExpired = "position-expired";
 
     /// <summary>The masters, or the local-only entries of a node, have reached their quota.</summary>
     public const string OverQuota = "over-quota";
@@ -63,7 +63,9 @@ public static class DiststoreProblem
     /// <summary>The server does not support the request.</summary>
     public const string NotImplemented = "not-implemented";
 
-    /// <summary>The node holds no suitable copy, and the request did not allow the node to ask other nodes.</summary>
+    /// <summary>
+    /// The node holds no suitable cached entry, and the request did not allow the node to ask other nodes.
+    /// </summary>
     public const string NotCached = "not-here";
 
     /// <summary>No master accepts writes. Nothing was applied.</summary>

@@ -5,13 +5,13 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Serves reads with bounded staleness from copies. Gateways use this class, and so do nodes that are not masters. A
-/// poller fetches the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe;
-/// reads take no lock.
+/// Serves reads with bounded staleness from cached entries. Gateways and cache nodes use this class. A poller fetches
+/// the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe; reads take no
+/// lock.
 /// <para>
-/// The freshness is the time at which the copies were last known to be current. <see cref="Find"/> reads the freshness
-/// first, and then the copy. <see cref="Advance"/> removes changed copies first, and then moves the freshness forward.
-/// Therefore a value is never older than reported.
+/// The freshness is the time at which the cache was last known to be current. <see cref="Find"/> reads the freshness
+/// first, and then the entry. <see cref="Advance"/> removes changed entries first, and then moves the freshness
+/// forward. Therefore a value is never older than reported.
 /// </para>
 /// </summary>
 internal sealed class LocalCache
@@ -21,43 +21,42 @@ internal sealed class LocalCache
     private readonly Lock _lock = new();
     private readonly TimeProvider _time;
     private readonly CacheTable _table; // written under _lock
-    private readonly CopyAdmission _admission; // guarded by _lock
-    private volatile CopyState _state = CopyState.Empty; // written under _lock
+    private readonly CacheAdmission _admission; // guarded by _lock
+    private volatile CacheState _state = CacheState.Empty; // written under _lock
 
     /// <summary>Creates an empty cache.</summary>
     /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
-    /// <param name="timeToLive">How long a copy is served at most.</param>
+    /// <param name="timeToLive">How long an entry is served at most.</param>
     /// <param name="time">The clock.</param>
     public LocalCache(long maxBytes, TimeSpan timeToLive, TimeProvider time)
     {
         _time = time;
         _table = new CacheTable(maxBytes, timeToLive, time);
-        _admission = new CopyAdmission(_table);
+        _admission = new CacheAdmission(_table);
     }
 
-    /// <summary>The log position through which the copies are current, and as of which time.</summary>
-    public CopyState CurrentState => _state;
+    /// <summary>The log position through which the cache is current, and as of which time.</summary>
+    public CacheState CurrentState => _state;
 
-    /// <summary>The number of copies.</summary>
     public int Count => _table.Count;
 
     /// <summary>The sum of <see cref="Entry.SizeBytes"/>.</summary>
     public long Bytes => _table.Bytes;
 
-    /// <summary>The keys of all copies, in no order.</summary>
+    /// <summary>The keys of all entries, in no order.</summary>
     public IEnumerable<string> Keys => _table.Keys;
 
-    /// <summary>Finds a copy. The result reports its freshness.</summary>
+    /// <summary>Finds an entry. The result reports its freshness.</summary>
     public LookupResult Find(string key)
     {
-        // The state is read before the copy, so the copy is at least as fresh as the state says.
-        CopyState state = _state;
-        _table.TryGet(key, out Entry? copy, out TimeSpan? timeToLive);
+        // The state is read before the entry, so the entry is at least as fresh as the state says.
+        CacheState state = _state;
+        _table.TryGet(key, out Entry? cached, out TimeSpan? timeToLive);
         return new LookupResult(
-            copy,
+            cached,
             state.CurrentAsOf.Age(_time),
             state.CompleteThrough ?? LogPosition.Zero,
-            state.History,
+            state.Timeline,
             timeToLive
         );
     }
@@ -66,20 +65,20 @@ internal sealed class LocalCache
     public bool Contains(string key) => _table.Contains(key);
 
     /// <summary>
-    /// Applies a response of the upstream. Ignores the response if another response has advanced the copies since the
+    /// Applies a response of the upstream. Ignores the response if another response has advanced the cache since the
     /// request. Only a page that reaches the upstream's latest change (<see cref="InvalidationPage.IsComplete"/>) makes
-    /// the copies fresher.
+    /// the cache fresher.
     /// </summary>
     /// <param name="stateAtRequest">The value of <see cref="CurrentState"/> when the request was sent.</param>
     /// <param name="page">The changes.</param>
     /// <param name="sent">
-    /// When the request was sent. The copies are then current as of that time, minus the page's age.
+    /// When the request was sent. The cache is then current as of that time, minus the page's age.
     /// </param>
-    public AdvanceResult Advance(CopyState stateAtRequest, InvalidationPage page, FreshnessTimestamp sent)
+    public AdvanceResult Advance(CacheState stateAtRequest, InvalidationPage page, FreshnessTimestamp sent)
     {
         lock (_lock)
         {
-            if (_state.CompleteThrough != stateAtRequest.CompleteThrough || _state.History != stateAtRequest.History)
+            if (_state.CompleteThrough != stateAtRequest.CompleteThrough || _state.Timeline != stateAtRequest.Timeline)
             {
                 return AdvanceResult.Ignored;
             }
@@ -91,28 +90,28 @@ internal sealed class LocalCache
                 currentAsOf = FreshnessTimestamp.Later(currentAsOf, sent.Minus(page.Age, _time));
             }
 
-            _state = new CopyState(page.History, _admission.CompleteThrough, currentAsOf);
+            _state = new CacheState(page.Timeline, _admission.CompleteThrough, currentAsOf);
             return wasReset ? AdvanceResult.Reset : AdvanceResult.Advanced;
         }
     }
 
-    /// <inheritdoc cref="CopyAdmission.TryAdd"/>
-    public bool TryAdd(Entry entry, Guid history, LogPosition currentAt, TimeSpan? timeToLive)
+    /// <inheritdoc cref="CacheAdmission.TryAdd"/>
+    public bool TryAdd(Entry entry, Guid timeline, LogPosition currentAt, TimeSpan? timeToLive)
     {
         lock (_lock)
         {
-            return _admission.TryAdd(entry, history, currentAt, timeToLive);
+            return _admission.TryAdd(entry, timeline, currentAt, timeToLive);
         }
     }
 
-    /// <summary>Removes the copies of the keys that this process has deleted by prefix.</summary>
+    /// <summary>Invalidates the keys that this process has deleted by prefix.</summary>
     /// <param name="deleted">
-    /// The keys. <see cref="DeletedKeys.DeletedThrough"/> is the log position at which the prefix delete began. A copy
-    /// with a higher version stays, because its key may have been written again.
+    /// The keys. <see cref="DeletedKeys.DeletedThrough"/> is the log position at which the prefix delete began. An
+    /// entry with a higher version stays, because its key may have been written again.
     /// </param>
     /// <param name="endOfDeletes">
     /// The log position at which the prefix delete ended, so it includes all tombstones. If the cache is already
-    /// current through that position, the poller has removed the copies, and no scan is needed.
+    /// current through that position, the poller has removed the entries, and no scan is needed.
     /// </param>
     public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition endOfDeletes)
     {
@@ -125,7 +124,7 @@ internal sealed class LocalCache
             }
         }
 
-        // DropOlderThan keeps a copy with exactly the given version, but a copy at DeletedThrough must go too.
+        // DropOlderThan keeps an entry with exactly the given version, but an entry at DeletedThrough must go too.
         var oldestSurvivingVersion = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
         int checkedKeys = 0;
         foreach (string key in _table.Keys)
@@ -146,16 +145,16 @@ internal sealed class LocalCache
         }
     }
 
-    /// <inheritdoc cref="CopyAdmission.IsOutdated"/>
-    public bool IsOutdated(Entry entry)
+    /// <inheritdoc cref="CacheAdmission.IsSuperseded"/>
+    public bool IsSuperseded(Entry entry)
     {
         lock (_lock)
         {
-            return _admission.IsOutdated(entry);
+            return _admission.IsSuperseded(entry);
         }
     }
 
-    /// <inheritdoc cref="CopyAdmission.OnChanged"/>
+    /// <inheritdoc cref="CacheAdmission.OnChanged"/>
     public void OnChanged(ChangedKey change)
     {
         lock (_lock)
@@ -165,8 +164,8 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Updates the copies of the keys that an acknowledged request of this process has written. A key gets a copy
-    /// of its new value if this process knows that value. Otherwise the key loses its copy.
+    /// Updates the cache for the keys that an acknowledged request of this process has written. If this process knows a
+    /// key's new value, it caches that value. Otherwise it invalidates the key.
     /// </summary>
     /// <param name="request">The request.</param>
     /// <param name="result">The request's result.</param>
@@ -221,7 +220,7 @@ internal sealed class LocalCache
             return null;
         }
 
-        if (IsOutdated(result.Entry))
+        if (IsSuperseded(result.Entry))
         {
             return TimeSpan.Zero;
         }
@@ -238,13 +237,15 @@ internal sealed class LocalCache
         }
     }
 
-    /// <summary>Removes all copies. The cache accepts no new copies until the next response of the upstream.</summary>
+    /// <summary>
+    /// Removes all entries. The cache accepts no new entries until the next response of the upstream.
+    /// </summary>
     public void Clear()
     {
         lock (_lock)
         {
             _admission.Clear();
-            _state = CopyState.Empty with { History = _admission.History };
+            _state = CacheState.Empty with { Timeline = _admission.Timeline };
         }
     }
 
@@ -272,7 +273,7 @@ internal sealed class LocalCache
         }
 
         var entry = new Entry(write.Key, write.Value, write.ContentType, version);
-        return TryAdd(entry, result.History, currentAt: version, write.TimeToLive - elapsed);
+        return TryAdd(entry, result.Timeline, currentAt: version, write.TimeToLive - elapsed);
     }
 
     /// <summary>The effect of a response of the upstream.</summary>
@@ -281,21 +282,21 @@ internal sealed class LocalCache
         /// <summary>The response was ignored.</summary>
         Ignored = 0,
 
-        /// <summary>Changed copies were removed.</summary>
+        /// <summary>Changed entries were removed.</summary>
         Advanced = 1,
 
-        /// <summary>All copies were removed.</summary>
+        /// <summary>All entries were removed.</summary>
         Reset = 2,
     }
 
-    /// <summary>The log position through which the copies are current, and as of which time.</summary>
-    /// <param name="History">The history id of the position.</param>
+    /// <summary>The log position through which the cache is current, and as of which time.</summary>
+    /// <param name="Timeline">The timeline id of the position.</param>
     /// <param name="CompleteThrough">
     /// All changes through this position are known; <see langword="null"/> if none are.
     /// </param>
-    /// <param name="CurrentAsOf">The time at which the copies were last known to be current.</param>
-    internal sealed record CopyState(Guid History, LogPosition? CompleteThrough, FreshnessTimestamp CurrentAsOf)
+    /// <param name="CurrentAsOf">The time at which the cache was last known to be current.</param>
+    internal sealed record CacheState(Guid Timeline, LogPosition? CompleteThrough, FreshnessTimestamp CurrentAsOf)
     {
-        public static CopyState Empty { get; } = new(Guid.Empty, null, FreshnessTimestamp.Never);
+        public static CacheState Empty { get; } = new(Guid.Empty, null, FreshnessTimestamp.Never);
     }
 }

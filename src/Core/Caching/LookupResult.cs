@@ -7,7 +7,7 @@ namespace Diststore.Core.Caching;
 /// <param name="Entry">The entry; <see langword="null"/> if there is none, or if it has expired.</param>
 /// <param name="Age">The time since the data was last known to be current.</param>
 /// <param name="CompleteThrough">The log position through which the data contains all writes.</param>
-/// <param name="History">The history id of the data.</param>
+/// <param name="Timeline">The timeline id of the data.</param>
 /// <param name="RemainingTimeToLive">
 /// A lower bound of the entry's remaining time to live, if it expires.
 /// </param>
@@ -20,7 +20,7 @@ internal readonly record struct LookupResult(
     Entry? Entry,
     TimeSpan Age,
     LogPosition CompleteThrough,
-    Guid History,
+    Guid Timeline,
     TimeSpan? RemainingTimeToLive = null,
     bool IsExpiryUnknown = false
 )
@@ -42,7 +42,7 @@ internal readonly record struct LookupResult(
             return null;
         }
 
-        Origin? origin = options.IncludesOrigin ? new Origin(History, CompleteThrough) : null;
+        Origin? origin = options.IncludesOrigin ? new Origin(Timeline, CompleteThrough) : null;
         return new ReadResult(
             ReadOutcome.Found,
             Entry,

@@ -8,8 +8,8 @@ internal enum ReadSourceKind
     /// <summary>None: the node is starting or has stopped.</summary>
     None = 0,
 
-    /// <summary>The node's copies.</summary>
-    Copies = 1,
+    /// <summary>The node's local cache.</summary>
+    LocalCache = 1,
 
     /// <summary>The store of a secondary. Entries expire by an estimate of the primary's clock.</summary>
     Store = 2,
@@ -24,16 +24,16 @@ internal enum ReadSourceKind
 /// publishes the next <c>ReadSource</c>. Therefore a value is never older than reported.
 /// </summary>
 /// <param name="Kind">The source.</param>
-/// <param name="History">The history id of a master's store.</param>
+/// <param name="Timeline">The timeline id of a master's store.</param>
 /// <param name="CurrentAsOf">
 /// The time at which a master's store was last known to be current. It is <see cref="FreshnessTimestamp.Always"/> if no
-/// other node can become the primary, because every write then goes through this store. For copies, use
+/// other node can become the primary, because every write then goes through this store. For the local cache, use
 /// <see cref="LocalCache.CurrentState"/> instead.
 /// </param>
 /// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>
 internal sealed record ReadSource(
     ReadSourceKind Kind,
-    Guid History,
+    Guid Timeline,
     FreshnessTimestamp CurrentAsOf,
     PrimaryClockEstimate? Clock = null
 )

@@ -27,16 +27,15 @@ internal sealed class RecentChanges
     private long _oldestNumber; // the number of the oldest change
     private long _completeAfterSequence; // all changes after this sequence are here
 
-    /// <summary>The history id of the changes.</summary>
-    public Guid History { get; private set; }
+    public Guid Timeline { get; private set; }
 
     /// <summary>The position through which the changes are complete.</summary>
     public LogPosition End { get; private set; }
 
     /// <summary>Removes all changes and continues from a position.</summary>
-    public void Reset(Guid history, LogPosition position)
+    public void Reset(Guid timeline, LogPosition position)
     {
-        History = history;
+        Timeline = timeline;
         End = position;
         _completeAfterSequence = position.Sequence;
         _oldestNumber = _nextNumber;
@@ -55,7 +54,7 @@ internal sealed class RecentChanges
 
         if (batch.Before.Sequence != End.Sequence)
         {
-            Reset(History, batch.Last);
+            Reset(Timeline, batch.Last);
             return;
         }
 
@@ -79,15 +78,15 @@ internal sealed class RecentChanges
     }
 
     /// <summary>
-    /// Returns the changes after a position of <see cref="History"/>. If the position is <see langword="null"/>, or if
-    /// some changes after the position are no longer in memory, the page tells the caller to drop all its copies.
+    /// Returns the changes after a position of <see cref="Timeline"/>. If the position is <see langword="null"/>, or if
+    /// some changes after the position are no longer in memory, the page tells the caller to clear its cache.
     /// <paramref name="age"/> is the age of this node's data, and becomes <see cref="InvalidationPage.Age"/>.
     /// </summary>
     public InvalidationPage PageAfter(LogPosition? since, TimeSpan age)
     {
         if (since is not { } position || position.Sequence < _completeAfterSequence)
         {
-            return new InvalidationPage(History, [], End, IsComplete: true, RequiresReset: true, age);
+            return new InvalidationPage(Timeline, [], End, IsComplete: true, RequiresReset: true, age);
         }
 
         long number = FirstNumberAfter(position.Sequence);
@@ -105,7 +104,7 @@ internal sealed class RecentChanges
         if (number < _nextNumber)
         {
             return new InvalidationPage(
-                History,
+                Timeline,
                 changes,
                 Through: changes[^1].Version,
                 IsComplete: false,
@@ -116,7 +115,7 @@ internal sealed class RecentChanges
 
         // The caller may be ahead of this node, and its position must not move back.
         LogPosition through = position.Sequence > End.Sequence ? position : End;
-        return new InvalidationPage(History, changes, through, IsComplete: true, RequiresReset: false, age);
+        return new InvalidationPage(Timeline, changes, through, IsComplete: true, RequiresReset: false, age);
     }
 
     private void Add(ChangedKey change)

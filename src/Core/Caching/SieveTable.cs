@@ -86,7 +86,6 @@ internal sealed class SieveTable<TSlot>
         return true;
     }
 
-    /// <summary>Removes all entries.</summary>
     public void Clear()
     {
         _slots.Clear();

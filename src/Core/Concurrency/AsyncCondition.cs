@@ -13,7 +13,6 @@ internal sealed class AsyncCondition
         signal?.SetResult();
     }
 
-    /// <summary>Waits for the next <see cref="NotifyAll"/>.</summary>
     public Task WaitAsync()
     {
         _signal ??= new TaskCompletionSource();

@@ -162,7 +162,6 @@ public sealed class RequestBatcher<TRequest, TResponse>(
 
         public int Count => _indexes.Count;
 
-        /// <summary>The time since the first request was added.</summary>
         public TimeSpan Age => time.GetElapsedTime(_firstAddedAt);
 
         public TRequest[] Requests => [.. _indexes.Keys];

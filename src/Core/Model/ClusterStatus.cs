@@ -7,8 +7,8 @@ namespace Diststore.Core.Model;
 /// <summary>The role of a node in a view.</summary>
 public enum NodeRole
 {
-    /// <summary>Not a master. It keeps copies of entries that it has read.</summary>
-    Copies = 0,
+    /// <summary>Not a master. It caches the entries that it has read.</summary>
+    Cache = 0,
 
     /// <summary>Orders all writes.</summary>
     Primary = 1,
@@ -33,7 +33,7 @@ public static class NodeRoles
             NodeRole.Primary => "primary",
             NodeRole.Secondary => "secondary",
             NodeRole.Learner => "learner",
-            _ => "copies",
+            _ => "cache",
         };
 }
 
@@ -44,13 +44,13 @@ public static class NodeRoles
 /// status.
 /// </param>
 /// <param name="Reachable">True if the node answered. If not, its key count, positions and epoch are zero.</param>
-/// <param name="Keys">The number of keys that it holds, as a master, as copies, or local-only.</param>
+/// <param name="Keys">The number of keys that it holds, as a master, in its cache, or local-only.</param>
 /// <param name="Applied">The last position that its reads include.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Epoch">The highest epoch that it has seen.</param>
 /// <param name="Url">The URL of its HTTP API.</param>
 /// <param name="Version">The version of its software.</param>
-/// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
+/// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
 public sealed record NodeStatus(
     [property: Id(0)] string Name,
@@ -66,8 +66,7 @@ public sealed record NodeStatus(
 );
 
 /// <summary>
-/// A master that does not answer, and that the cluster waits for because the master is in sync or has a restart
-/// reservation.
+/// A master that does not answer, and that the cluster waits for because the master is in sync or has a restart grace.
 /// </summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Since">
@@ -103,7 +102,7 @@ public sealed record VoterStatus(
 }
 
 /// <summary>
-/// A node that has ended without leaving the cluster. It is listed for a day, or until it is back or an operator
+/// A node that has exited without leaving the cluster. It is listed for a day, or until it is back or an operator
 /// removes it.
 /// </summary>
 /// <param name="Name">Its name.</param>

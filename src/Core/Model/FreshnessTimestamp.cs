@@ -34,10 +34,8 @@ internal readonly record struct FreshnessTimestamp
     /// <summary>The data is current at all times, because only this process can change it.</summary>
     public static FreshnessTimestamp Always => new(Kind.Always);
 
-    /// <summary>The current time.</summary>
     public static FreshnessTimestamp Now(TimeProvider time) => new(Kind.Moment, time.GetTimestamp());
 
-    /// <summary>Returns the later of two times.</summary>
     public static FreshnessTimestamp Later(FreshnessTimestamp one, FreshnessTimestamp other) =>
         other.IsLaterThan(one) ? other : one;
 

@@ -67,7 +67,7 @@ public enum OperatorAction
     /// </summary>
     Maintenance = 1,
 
-    /// <summary>A node became the primary of a new history.</summary>
+    /// <summary>A node became the primary of a new timeline.</summary>
     ForceElection = 2,
 
     /// <summary>A master has sent a complete backup.</summary>
@@ -77,7 +77,7 @@ public enum OperatorAction
 /// <summary>An operator's completed request.</summary>
 /// <param name="Action">The request.</param>
 /// <param name="Node">The node that the request concerns.</param>
-/// <param name="Token">The name of the operator's bearer token; <see langword="null"/> if none is required.</param>
+/// <param name="Token">The name of the operator's access token; <see langword="null"/> if none is required.</param>
 /// <param name="Duration">The length of a maintenance.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operatorrequest")]
 public sealed record OperatorRequest(

@@ -77,7 +77,7 @@ public static class DiststoreExtensions
 /// <summary>Requests for one node. A node name of <see langword="null"/> means the called node.</summary>
 public interface INodeAccess
 {
-    /// <summary>Reads a key from what the node holds: as a master, as a copy, or local-only.</summary>
+    /// <summary>Reads a key from what the node holds: as a master, in its cache, or local-only.</summary>
     ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
 
     /// <summary>Writes an entry on the node only. Returns when reads on all nodes can find the entry.</summary>
@@ -116,8 +116,9 @@ public interface INodeAccess
     ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Makes the named node the primary of a new history, which begins with that node's data. Only allowed if no master
-    /// that was in sync is left. Acknowledged writes may be lost, so <paramref name="acceptsDataLoss"/> must be true.
+    /// Makes the named node the primary of a new timeline, which begins with that node's data. Only allowed if no
+    /// master that was in sync is left. Acknowledged writes may be lost, so <paramref name="acceptsDataLoss"/> must be
+    /// true.
     /// </summary>
     ValueTask<RoleResult> ForceElectionAsync(
         string node,
@@ -127,7 +128,7 @@ public interface INodeAccess
 
     /// <summary>
     /// Announces that a master will stop briefly. If the master stops within <paramref name="time"/>, it gets a restart
-    /// reservation. The time may be at most a day. A time of zero ends the maintenance.
+    /// grace. The time may be at most a day. A time of zero ends the maintenance.
     /// </summary>
     ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
@@ -201,7 +202,7 @@ public enum WriteOutcome
     /// <see cref="IdempotencyToken.Position"/>. This attempt did nothing, and no attempt with that position will do
     /// anything from now on.
     /// </summary>
-    Outdated = 15,
+    PositionExpired = 15,
 }
 
 /// <summary>The result of a write.</summary>
@@ -213,7 +214,7 @@ public enum WriteOutcome
 /// after several attempts, this text can describe the refusal of the last attempt, while the outcome is
 /// <see cref="WriteOutcome.Unknown"/> because of an earlier attempt.
 /// </param>
-/// <param name="History">The id of the history that the version belongs to.</param>
+/// <param name="Timeline">The id of the timeline that the version belongs to.</param>
 /// <param name="Results">
 /// The result of each operation; <see langword="null"/> if the caller can derive the results from
 /// <paramref name="Version"/>.
@@ -233,7 +234,7 @@ public readonly record struct WriteResult(
     [property: Id(1)] LogPosition Version,
     [property: Id(2)] string Node,
     [property: Id(3)] string? Detail = null,
-    [property: Id(4)] Guid History = default,
+    [property: Id(4)] Guid Timeline = default,
     [property: Id(5)] OperationResult[]? Results = null,
     [property: Id(6)] int[]? Failed = null,
     [property: Id(7)] bool IsReplay = false,
@@ -306,7 +307,7 @@ public sealed record DeletedKeys(
 /// <param name="Fields">The fields to return.</param>
 /// <param name="Snapshot">
 /// A random id that all pages of a listing share, so that the pages leave out keys that are added after the first page.
-/// See <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.
+/// See <see cref="HeaderScan.Snapshot"/>. Such a listing includes expired keys.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(

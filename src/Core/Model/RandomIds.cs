@@ -1,6 +1,6 @@
 namespace Diststore.Core.Model;
 
-/// <summary>Creates ids from an injected random source, so that a simulation can be replayed.</summary>
+/// <summary>Creates ids from an injected random number generator, so that a simulation can be replayed.</summary>
 public static class RandomIds
 {
     /// <summary>Returns 128 random bits.</summary>

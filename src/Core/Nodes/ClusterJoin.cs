@@ -86,17 +86,17 @@ internal sealed class ClusterJoin(NodeContext context)
     }
 
     // Returns the newest view that a running master has, in case the registry has lost the view. Every role except
-    // Copies is a master's role.
+    // Cache is a master's role.
     private async Task<MasterView?> FindViewOfMastersAsync()
     {
         PingReply?[] replies = await context.PingOthersAsync();
         return replies
-            .Where(static reply => reply is { Role: not NodeRole.Copies })
+            .Where(static reply => reply is { Role: not NodeRole.Cache })
             .Select(static reply => reply!.View)
             .MaxBy(static view => view?.Epoch);
     }
 
-    // Resets a store without entries, so that it belongs to no cluster. Tombstones and internal rows may remain, so
+    // Resets a store without entries, so that it belongs to no cluster. Tombstones and system keys may remain, so
     // this method writes a full sync that consists of one empty page. If the store adopts a view above
     // former.HighestEpoch meanwhile, the node belongs to that view's cluster, and the store refuses the remaining
     // steps.
@@ -106,7 +106,7 @@ internal sealed class ClusterJoin(NodeContext context)
         context.Log.ForgettingCluster(former.View);
         if (former.Last != LogPosition.Zero || !former.IsFullySynced)
         {
-            await store.StartSyncAsync(former.HighestEpoch, SyncKind.Full, history: Guid.Empty);
+            await store.StartSyncAsync(former.HighestEpoch, SyncKind.Full, timeline: Guid.Empty);
             var emptyPage = new KeyPage([], HasMore: false, LogPosition.Zero, CompactedThrough: 0);
 
             // One call removes only a limited number of rows. Partial means that more are left.

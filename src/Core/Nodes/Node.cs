@@ -21,7 +21,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>One node: its store, its role as a master, its copies, and its answers to users and other nodes.</summary>
+/// <summary>
+/// One node: its store, its role as a master, its local cache, and its answers to users and other nodes.
+/// </summary>
 /// <remarks>
 /// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which
 /// owns all mutable state.
@@ -46,7 +48,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     private readonly DatagramReceiver _datagrams; // thread-safe
     private readonly RoleManager _roleManager;
     private readonly LocalLookup _localLookup; // thread-safe
-    private readonly NodeKeys _keyLister; // thread-safe
+    private readonly KeyLister _keyLister; // thread-safe
     private readonly InvalidationPoller _poller;
     private readonly LocalOnlyEntries _localOnlyEntries;
     private readonly ClusterObserver _observer;
@@ -61,8 +63,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     private readonly VersionReader _versionReader;
     private readonly MutualRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
-    private readonly MessageHub _messageHub;
-    private readonly NamedCalls _namedCalls; // thread-safe
+    private readonly PubSubBroker _broker;
+    private readonly NamedNodeRouter _namedNodeRouter; // thread-safe
     private readonly RoleChanges _roleChanges;
     private readonly StatusReporter _statusReporter;
     private volatile string? _notReadyReason = "the node is starting";
@@ -106,23 +108,23 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         };
         _activeRequests = new ActiveRequests(_context);
         var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
-        var copies = new LocalCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
+        var cache = new LocalCache(settings.LocalCacheMaxBytes, NodeSettings.LocalCacheTimeToLive, time);
 
         // Some parts need a part that is created later. They get a callback, which runs only after this constructor.
         _localOnlyEntries = new LocalOnlyEntries(_context) { OnReportNeeded = PollSoon };
-        _roleManager = new RoleManager(_context, copies, _localOnlyEntries, channel.SendInvalidation)
+        _roleManager = new RoleManager(_context, cache, _localOnlyEntries, channel.SendInvalidation)
         {
             OnViewEntered = OnViewEntered,
             OnDataChanged = OnDataChanged,
-            OnPublished = messages => _messageHub!.OnCommitted(messages),
+            OnPublished = messages => _broker!.OnCommitted(messages),
         };
-        _localLookup = new LocalLookup(_context, _roleManager, copies);
-        _keyLister = new NodeKeys(_context, _roleManager, copies);
+        _localLookup = new LocalLookup(_context, _roleManager, cache);
+        _keyLister = new KeyLister(_context, _roleManager, cache);
         var locator = new PrimaryLocator(_context, _roleManager.Views);
         _observer = new ClusterObserver(_context, _roleManager.Views, locator, PingMemberAsync);
         _poller = new InvalidationPoller(_context, _roleManager, locator);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
-        _messageHub = new MessageHub(_context, _roleManager, locator);
+        _broker = new PubSubBroker(_context, _roleManager, locator);
         var queries = new PendingQueries(_context, channel);
         var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, _gatewayFeed);
@@ -145,14 +147,14 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
             multiGet
         );
         _backups = new BackupSessions(_context);
-        _cleanup = new PeriodicCleanup(_context, _roleManager, copies);
-        _versionReader = new VersionReader(_context, copies);
+        _cleanup = new PeriodicCleanup(_context, _roleManager, cache);
+        _versionReader = new VersionReader(_context, cache);
         _repair = new MutualRepair(_context, _roleManager.Views, _observer, _versionReader);
         _writes = new WritePath(_context, _roleManager, locator, _observer);
         _prefixDeletes = new PrefixDeletes(_context, _roleManager, locator, _observer, _poller, _writes.AnswerTimeout);
-        _namedCalls = new NamedCalls(_context, this, _writes.AnswerTimeout);
+        _namedNodeRouter = new NamedNodeRouter(_context, this, _writes.AnswerTimeout);
         _roleChanges = new RoleChanges(_context, _roleManager, _writes.AnswerTimeout);
-        _statusReporter = new StatusReporter(_context, _roleManager, copies, _observer, _roleChanges);
+        _statusReporter = new StatusReporter(_context, _roleManager, cache, _observer, _roleChanges);
         if (_context.Instruments.Meter is { } meter)
         {
             new NodeGauges(meter, this, store, _roleManager, settings).Observe();
@@ -160,7 +162,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     }
 
     /// <summary>
-    /// Raised once, on any thread, when the node ends because of an error, for instance a failed store.
+    /// Raised once, on any thread, when the node stops because of an error, for instance a failed store.
     /// </summary>
     public event Action<Exception>? Failed;
 
@@ -187,7 +189,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
             if (_roleManager.Views.ConflictingView is not null)
             {
-                return "its data has another history than the masters' view; an operator must force an election";
+                return "its data is on a different timeline from the masters' view; an operator must force an election";
             }
 
             // If the node were ready before its voter counts, a rolling restart could stop the second voter. If the
@@ -332,7 +334,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request)
     {
         var whenStopped = new MessageReply(MessageOutcome.Unknown);
-        return ServeAsync(() => _messageHub.SendAsync(request), whenStopped, CancellationToken.None);
+        return ServeAsync(() => _broker.SendAsync(request), whenStopped, CancellationToken.None);
     }
 
     /// <inheritdoc/>
@@ -358,7 +360,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     /// <summary>
     /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the results in the order of the
     /// keys, as many as fit into one message, and at least one. Each result has a <see cref="ReadResult.Origin"/> (the
-    /// history and log position of the read), because a gateway cannot keep a copy without it.
+    /// timeline and log position of the read), because a gateway cannot cache the entry without it.
     /// </summary>
     public ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query) => _reads.GetManyForGatewayAsync(query);
 
@@ -376,7 +378,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     // Requests of operators, and requests in which the user names the node that must handle them.
 
     /// <summary>
-    /// Returns for each key whether this node holds it: in the store of an in-sync master, or as a copy. Thread-safe.
+    /// Returns for each key whether this node holds it: in the store of an in-sync master, or in the local cache.
+    /// Thread-safe.
     /// </summary>
     public ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
 
@@ -385,7 +388,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default) =>
-        _namedCalls.StepDownAsync(node, cancellationToken);
+        _namedNodeRouter.StepDownAsync(node, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> ForceElectionAsync(
@@ -410,7 +413,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    ) => _namedCalls.GetLocalAsync(node, key, cancellationToken);
+    ) => _namedNodeRouter.GetLocalAsync(node, key, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
@@ -419,28 +422,28 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         byte[] value,
         string? contentType,
         CancellationToken cancellationToken = default
-    ) => _namedCalls.WriteAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
+    ) => _namedNodeRouter.WriteAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> DeleteLocalAsync(
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    ) => _namedCalls.WriteAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
+    ) => _namedNodeRouter.WriteAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<KeysResult> GetKeysAsync(
         string? node,
         string? after,
         CancellationToken cancellationToken = default
-    ) => _namedCalls.GetKeysAsync(node, after, cancellationToken);
+    ) => _namedNodeRouter.GetKeysAsync(node, after, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default) =>
-        _namedCalls.ReadBackupAsync(node, id, cancellationToken);
+        _namedNodeRouter.ReadBackupAsync(node, id, cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask EndBackupAsync(string node, Guid id) => _namedCalls.EndBackupAsync(node, id);
+    public ValueTask EndBackupAsync(string node, Guid id) => _namedNodeRouter.EndBackupAsync(node, id);
 
     // Requests of other nodes and of the registry.
 
@@ -584,7 +587,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     /// <inheritdoc/>
     public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
-        _context.OnSchedulerAsync(() => _messageHub.HandleAsync(request));
+        _context.OnSchedulerAsync(() => _broker.HandleAsync(request));
 
     /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
@@ -707,7 +710,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private void OnViewEntered()
     {
-        _messageHub.OnViewEntered();
+        _broker.OnViewEntered();
         _poller.ResetFailingTime();
         PollSoon();
     }
@@ -716,32 +719,32 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private Task<PingReply?> PingMemberAsync(string member) => _statusReporter.PingAsync(member);
 
-    // FailureReportingStore calls this after a failed disk read. The node ends, because it must never report an
+    // FailureReportingStore calls this after a failed disk read. The node stops, because it must never report an
     // unreadable key as "not found".
     private void OnReadFailed(StoreFailedException reason) =>
-        _ = _context.RunOnSchedulerAsync(() => EndWithError(reason));
+        _ = _context.RunOnSchedulerAsync(() => StopWithError(reason));
 
     // FailureReportingStore calls this after a failed disk write.
     private void OnWriteFailed(StoreFailedException reason) =>
-        _ = _context.RunOnSchedulerAsync(() => ContinueReadOnlyOrEnd(reason));
+        _ = _context.RunOnSchedulerAsync(() => ContinueReadOnlyOrStop(reason));
 
     // The last in-sync master cannot hand over its role, so it refuses writes and still serves reads. Any other node
-    // ends.
-    private void ContinueReadOnlyOrEnd(StoreFailedException reason)
+    // stops.
+    private void ContinueReadOnlyOrStop(StoreFailedException reason)
     {
         if (_roleManager.Primary is { } primary && primary.TryContinueReadOnly(reason))
         {
             return;
         }
 
-        EndUnlessReadOnlyPrimary(reason);
+        StopUnlessReadOnlyPrimary(reason);
     }
 
     // The parts of the node report a fatal error here, through NodeContext.Fail. Any thread.
     private void OnFailure(Exception reason) =>
-        _ = _context.RunOnSchedulerAsync(() => EndUnlessReadOnlyPrimary(reason));
+        _ = _context.RunOnSchedulerAsync(() => StopUnlessReadOnlyPrimary(reason));
 
-    private void EndUnlessReadOnlyPrimary(Exception reason)
+    private void StopUnlessReadOnlyPrimary(Exception reason)
     {
         // The store of a read-only primary has already failed to write, so further store failures are only logged.
         bool isReadOnlyPrimary =
@@ -752,10 +755,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
             return;
         }
 
-        EndWithError(reason);
+        StopWithError(reason);
     }
 
-    private void EndWithError(Exception reason)
+    private void StopWithError(Exception reason)
     {
         if (_hasFailed || _context.Stopping.IsCancellationRequested)
         {

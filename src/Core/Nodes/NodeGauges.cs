@@ -12,13 +12,12 @@ namespace Diststore.Core.Nodes;
 /// <param name="meter">The node's meter.</param>
 /// <param name="node">The node.</param>
 /// <param name="store">The node's store.</param>
-/// <param name="roleManager">Has the node's copies, its source of reads, and the result of its scrub.</param>
+/// <param name="roleManager">Has the node's local cache, its source of reads, and the result of its scrub.</param>
 /// <param name="settings">The node's settings.</param>
 internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManager roleManager, NodeSettings settings)
 {
     private readonly KeyValuePair<string, object?> _nodeNameTag = NodeMeters.TagOf(node.Name);
 
-    /// <summary>Registers the gauges of the node's state.</summary>
     public void Observe()
     {
         ObserveLogAndIntegrity();
@@ -26,13 +25,13 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
         ObserveSizes();
     }
 
-    // The node serves either its copies or its store. Returns the sequence through which the served data has all
+    // The node serves either its local cache or its store. Returns the sequence through which the served data has all
     // changes.
     private long FollowedSequence()
     {
-        if (roleManager.ReadSource.Kind == ReadSourceKind.Copies)
+        if (roleManager.ReadSource.Kind == ReadSourceKind.LocalCache)
         {
-            return roleManager.Copies.CurrentState.CompleteThrough?.Sequence ?? 0;
+            return roleManager.LocalCache.CurrentState.CompleteThrough?.Sequence ?? 0;
         }
 
         return store.State.Applied.Sequence;
@@ -118,9 +117,8 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
             store.State.Entries
         );
 
-        // "memories" is an older word for idempotency records. The name stays, because users' dashboards rely on it.
         AddGauge(
-            "diststore.idempotency.memories",
+            "diststore.idempotency.records",
             "{request}",
             "Idempotency records that the store holds, without short-lived ones.",
             () => store.State.Idempotency.Count
@@ -140,8 +138,10 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
         AddGauge("diststore.store.limit", "By", "The quota of the store. Not reported without a quota.", () =>
             settings.DataMaxBytes > 0 ? settings.DataMaxBytes : null
         );
-        AddGauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => roleManager.Copies.Count);
-        AddGauge("diststore.copies.size", "By", "Memory that the copies use.", () => roleManager.Copies.Bytes);
+        AddGauge("diststore.cache.entries", "{entry}", "Entries in the local cache.", () =>
+            roleManager.LocalCache.Count
+        );
+        AddGauge("diststore.cache.size", "By", "Memory that the local cache uses.", () => roleManager.LocalCache.Bytes);
     }
 
     // The gauge has no measurement while read returns null.

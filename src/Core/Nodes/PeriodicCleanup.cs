@@ -3,8 +3,10 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Removes expired copies, old tombstones and expired idempotency records. Node scheduler only.</summary>
-internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManager, LocalCache copies)
+/// <summary>
+/// Removes expired cached entries, old tombstones and expired idempotency records. Node scheduler only.
+/// </summary>
+internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManager, LocalCache cache)
 {
     private static readonly TimeSpan MaxCleanupPeriod = TimeSpan.FromMinutes(1);
 
@@ -15,7 +17,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     // A learner still needs the tombstones after this sequence; long.MaxValue if no learner needs any.
     private long LearnerNeedsTombstonesAfter => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
 
-    /// <summary>Removes expired copies and old tombstones until the node stops.</summary>
+    /// <summary>Removes expired cached entries and old tombstones until the node stops.</summary>
     public async Task RunAsync()
     {
         while (true)
@@ -24,7 +26,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
             // much longer than the retention.
             TimeSpan retention = context.Settings.TombstoneRetention;
             await context.Delay(retention < MaxCleanupPeriod ? retention : MaxCleanupPeriod);
-            copies.DropExpired();
+            cache.DropExpired();
             await CollectTombstonesAsync();
         }
     }
@@ -39,7 +41,6 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
         }
     }
 
-    /// <summary>Purges expired idempotency records once.</summary>
     public Task PurgeIdempotencyRecordsAsync() =>
         context.State.NextPurge is null
             ? Task.CompletedTask

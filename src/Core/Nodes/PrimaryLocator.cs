@@ -149,6 +149,5 @@ internal readonly record struct PrimaryAttempt<T>(T? Answer, bool PrimaryFailed,
     public static PrimaryAttempt<T> Failed(MasterView? repliedView) =>
         new(Answer: null, PrimaryFailed: true, repliedView);
 
-    /// <summary>Wraps an answer.</summary>
     public static implicit operator PrimaryAttempt<T>(T answer) => new(answer, PrimaryFailed: false, RepliedView: null);
 }

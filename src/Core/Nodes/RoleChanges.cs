@@ -75,7 +75,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
 
         // A new view is not enough, because it may come from the step-down of the other master.
         NodeRole role = roleManager.Views.Newest!.RoleOf(context.Self);
-        bool isDone = view!.Primary == context.Self ? role != NodeRole.Primary : role == NodeRole.Copies;
+        bool isDone = view!.Primary == context.Self ? role != NodeRole.Primary : role == NodeRole.Cache;
         return isDone
             ? new RoleResult(RoleOutcome.Done, Name)
             : new RoleResult(
@@ -104,14 +104,14 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
     }
 
-    // Repeats until this node is no longer a master (its role is then Copies), or until no candidate remains. A
+    // Repeats until this node is no longer a master (its role is then Cache), or until no candidate remains. A
     // candidate is a node that could take the role. A stopping node is no candidate: if all nodes stop at once, the
     // role would otherwise only move between them. A node that does not answer may be a candidate, so the loop waits up
     // to Settings.StallLimit for such nodes.
     private async Task GiveUpRoleWhileCandidateExistsAsync()
     {
         long candidateSeenAt = context.Timestamp;
-        while (roleManager.Role != NodeRole.Copies)
+        while (roleManager.Role != NodeRole.Cache)
         {
             PingReply?[] others = await context.PingOthersAsync();
             if (others.Any(static other => other is { CanTakeRole: true }))

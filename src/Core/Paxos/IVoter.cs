@@ -41,7 +41,7 @@ public interface IVoter
     );
 
     /// <summary>Asks the voter to store the write counts that all voters have reached after a change.</summary>
-    Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts);
+    Task<VoterReply> SaveWriteCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts);
 
     /// <summary>Returns the current cluster metadata, for processes that are not voters.</summary>
     /// <exception cref="MetadataUnavailableException">No majority answers.</exception>
@@ -49,14 +49,14 @@ public interface IVoter
 
     /// <summary>Changes the cluster metadata, for processes that are not voters.</summary>
     /// <exception cref="MetadataUnavailableException">No majority answers. The outcome is unknown.</exception>
-    Task<ChangeReply> ChangeAsync(MetadataChange change);
+    Task<ProposalReply> ChangeAsync(MetadataChange change);
 
     /// <summary>
     /// Reports that a member of the cluster is alive, and returns the latest report of each member. The voter keeps
     /// these reports in memory only.
     /// </summary>
     /// <param name="own">The caller's report; <see langword="null"/> to read only.</param>
-    Task<SignsOfLife> ReportAliveAsync(SignOfLife? own);
+    Task<IAmAliveTable> ReportAliveAsync(IAmAlive? own);
 
     /// <summary>
     /// Discards the cluster metadata and starts new metadata, on an operator's request. The generation counts such
@@ -111,7 +111,7 @@ public sealed record VoterInfo(
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">
 /// The value that the voter accepted last; <see langword="null"/> for none. Replies to <see cref="IVoter.AcceptAsync"/>
-/// and <see cref="IVoter.KeepCountsAsync"/> always leave the value out.
+/// and <see cref="IVoter.SaveWriteCountsAsync"/> always leave the value out.
 /// </param>
 /// <param name="Syncs">The voter's write count: how often it has written (fsynced) its state to disk.</param>
 public sealed record VoterReply(
@@ -123,26 +123,26 @@ public sealed record VoterReply(
     long Syncs
 );
 
-/// <summary>A member's report that it is alive.</summary>
+/// <summary>A member's heartbeat, as in Orleans.</summary>
 /// <param name="Member">The member.</param>
 /// <param name="Time">The time of the report, by the member's clock.</param>
 /// <param name="StoreId">The id of its store; empty if it has none yet.</param>
-public sealed record SignOfLife(string Member, DateTime Time, Guid StoreId = default);
+public sealed record IAmAlive(string Member, DateTime Time, Guid StoreId = default);
 
 /// <summary>The reports that a voter has received since it started.</summary>
 /// <param name="Since">
 /// When the voter started, in UTC. A member without a report here may have reported before that start.
 /// </param>
 /// <param name="Latest">The latest report of each member.</param>
-public sealed record SignsOfLife(DateTime Since, SignOfLife[] Latest);
+public sealed record IAmAliveTable(DateTime Since, IAmAlive[] Latest);
 
 /// <summary>The outcome of a change.</summary>
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Value">The current value of the cluster metadata.</param>
-public sealed record ChangeReply(ChangeOutcome Outcome, MetadataValue Value);
+public sealed record ProposalReply(ProposalOutcome Outcome, MetadataValue Value);
 
 /// <summary>The outcomes of a change of the cluster metadata.</summary>
-public enum ChangeOutcome
+public enum ProposalOutcome
 {
     /// <summary>The change was done.</summary>
     Done = 0,

@@ -31,36 +31,36 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     /// <exception cref="MetadataUnavailableException">
     /// No voter answers, or no majority. The outcome is unknown.
     /// </exception>
-    public async Task<ChangeReply> ChangeAsync(MetadataChange change)
+    public async Task<ProposalReply> ChangeAsync(MetadataChange change)
     {
-        (ChangeReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
-        if (reply.Outcome == ChangeOutcome.Refused && isRepeated)
+        (ProposalReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
+        if (reply.Outcome == ProposalOutcome.Refused && isRepeated)
         {
             // The change was sent more than once. One of its other attempts may have succeeded, and a later change may
             // have overwritten the result.
-            return reply with { Outcome = ChangeOutcome.Unknown };
+            return reply with { Outcome = ProposalOutcome.Unknown };
         }
 
         return reply;
     }
 
     /// <summary>
-    /// Returns each member's latest sign of life. Asks all voters, and waits for a majority if one answers, because a
-    /// voter that has just started knows no signs yet.
+    /// Returns each member's latest <see cref="IAmAlive"/>. Asks all voters, and waits for a majority if one answers,
+    /// because a voter that has just started has no reports yet.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
-    public async Task<SignsOfLife> GetSignsAsync()
+    public async Task<IAmAliveTable> GetIAmAliveTableAsync()
     {
-        List<Task<SignsOfLife>> pendingCalls =
+        List<Task<IAmAliveTable>> pendingCalls =
         [
             .. addresses()
                 .Select(address => transport.At(address).ReportAliveAsync(own: null).WaitAsync(AttemptTimeout, time)),
         ];
-        var replies = new List<SignsOfLife>();
+        var replies = new List<IAmAliveTable>();
         int majority = (pendingCalls.Count / 2) + 1;
         while (pendingCalls.Count > 0 && replies.Count < majority)
         {
-            Task<SignsOfLife> done = await Task.WhenAny(pendingCalls);
+            Task<IAmAliveTable> done = await Task.WhenAny(pendingCalls);
             pendingCalls.Remove(done);
             if (done.IsCompletedSuccessfully)
             {
@@ -73,16 +73,16 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
             throw new MetadataUnavailableException("no majority of the voters answers");
         }
 
-        IEnumerable<SignOfLife> latestOfEachMember = replies
-            .SelectMany(static signs => signs.Latest)
-            .GroupBy(static sign => sign.Member)
-            .Select(static signs => signs.MaxBy(static sign => sign.Time)!);
-        return new SignsOfLife(replies.Min(static signs => signs.Since), [.. latestOfEachMember]);
+        IEnumerable<IAmAlive> latestOfEachMember = replies
+            .SelectMany(static table => table.Latest)
+            .GroupBy(static report => report.Member)
+            .Select(static reports => reports.MaxBy(static report => report.Time)!);
+        return new IAmAliveTable(replies.Min(static table => table.Since), [.. latestOfEachMember]);
     }
 
     /// <summary>Reports to all voters that a member is alive. Fails only if none answers.</summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
-    public async Task ReportAliveAsync(SignOfLife own)
+    public async Task ReportAliveAsync(IAmAlive own)
     {
         bool[] arrived = await Task.WhenAll(addresses().Select(ReportAsync));
         if (!arrived.Contains(true))
@@ -92,7 +92,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
 
         async Task<bool> ReportAsync(string address)
         {
-            Task<SignsOfLife> report = transport.At(address).ReportAliveAsync(own).WaitAsync(AttemptTimeout, time);
+            Task<IAmAliveTable> report = transport.At(address).ReportAliveAsync(own).WaitAsync(AttemptTimeout, time);
             await report.IgnoreFailure();
             return report.IsCompletedSuccessfully;
         }

@@ -29,7 +29,7 @@ internal sealed class MetadataQueue
     /// Changes the cluster metadata. If <paramref name="change"/> is null, the round only completes changes that other
     /// proposers have begun, and returns the value.
     /// </summary>
-    public Task<ChangeReply> ChangeAsync(MetadataChange? change)
+    public Task<ProposalReply> ChangeAsync(MetadataChange? change)
     {
         if (_waiting.Count >= MaxWaiting)
         {
@@ -54,8 +54,8 @@ internal sealed class MetadataQueue
             return value;
         }
 
-        // A plain read found no value on which a majority agrees. A round without a change settles the value.
-        ChangeReply reply = await ChangeAsync(change: null);
+        // A plain read found no value on which a majority agrees. A round without a change makes a majority choose one.
+        ProposalReply reply = await ChangeAsync(change: null);
         return reply.Value;
     }
 
@@ -84,11 +84,11 @@ internal sealed class MetadataQueue
 
     private sealed class WaitingChange(MetadataChange? change)
     {
-        private readonly TaskCompletionSource<ChangeReply> _reply = new();
-        private ChangeOutcome _outcome = ChangeOutcome.Done;
+        private readonly TaskCompletionSource<ProposalReply> _reply = new();
+        private ProposalOutcome _outcome = ProposalOutcome.Done;
         private bool _wasProposed;
 
-        public Task<ChangeReply> Reply => _reply.Task;
+        public Task<ProposalReply> Reply => _reply.Task;
 
         // Returns the value with this change, or unchanged if the change is refused. The proposer calls this method for
         // each attempt, and the last call decides the outcome.
@@ -104,16 +104,16 @@ internal sealed class MetadataQueue
             {
                 // If an earlier attempt proposed this change, a majority may have accepted the change, and a later
                 // change may have overwritten it.
-                _outcome = _wasProposed ? ChangeOutcome.Unknown : ChangeOutcome.Refused;
+                _outcome = _wasProposed ? ProposalOutcome.Unknown : ProposalOutcome.Refused;
                 return value;
             }
 
-            _outcome = ChangeOutcome.Done;
+            _outcome = ProposalOutcome.Done;
             _wasProposed = true;
             return next;
         }
 
-        public void Complete(MetadataValue chosen) => _reply.SetResult(new ChangeReply(_outcome, chosen));
+        public void Complete(MetadataValue chosen) => _reply.SetResult(new ProposalReply(_outcome, chosen));
 
         public void Fail(Exception exception) => _reply.SetException(exception);
     }

@@ -175,10 +175,9 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     {
         await allCallsEnded;
         IReadOnlyDictionary<Guid, long> counts = ownVoter.WriteCountsOf(next);
-        await AskAsync(asked, (voter, id) => voter.KeepCountsAsync(id, counts));
+        await AskAsync(asked, (voter, id) => voter.SaveWriteCountsAsync(id, counts));
     }
 
-    /// <summary>Remembers whether a voter answers.</summary>
     public void OnContact(VoterId voter, bool hasAnswered)
     {
         bool wasSilent = _silentVoters.Contains(voter);

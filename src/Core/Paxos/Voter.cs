@@ -33,7 +33,7 @@ public sealed record VoterContext(
 public sealed partial class Voter : IVoter
 {
     /// <summary>
-    /// The maximum number of cluster members for which a <see cref="SignOfLife"/> is kept. The oldest sign is dropped
+    /// The maximum number of cluster members for which an <see cref="IAmAlive"/> is kept. The oldest report is dropped
     /// first.
     /// </summary>
     public const int MaxMembers = 1000;
@@ -44,7 +44,7 @@ public sealed partial class Voter : IVoter
     private readonly MetadataQueue _queue;
     private readonly SingleFlight<bool> _saves;
     private readonly SingleFlight<bool> _attemptsToStartVoting;
-    private readonly Dictionary<string, SignOfLife> _signsOfLife = [];
+    private readonly Dictionary<string, IAmAlive> _iAmAliveTable = [];
     private readonly DateTime _startedAt;
 
     // The write count of each voter, as far as this process knows: how often that voter has written its state to disk
@@ -190,22 +190,22 @@ public sealed partial class Voter : IVoter
         }
 
         VoterId[] next = [.. voters.Members.Select(voter => voter == slot ? own : voter)];
-        ChangeReply reply = await _queue.ChangeAsync(
+        ProposalReply reply = await _queue.ChangeAsync(
             new VotersChange(RandomIds.Create(_context.Random), voters.Number, next)
         );
-        if (reply.Outcome == ChangeOutcome.Done)
+        if (reply.Outcome == ProposalOutcome.Done)
         {
             LogReplaced(slot, own);
         }
 
-        return reply.Outcome == ChangeOutcome.Done;
+        return reply.Outcome == ProposalOutcome.Done;
     }
 
     /// <summary>
     /// Returns the voters that answer, but cannot call this voter back by its host name. That happens after a move,
     /// while DNS still gives the former address. For those voters, this one does not count.
     /// </summary>
-    public async Task<VoterId[]> FindVotersThatMissThisOneAsync()
+    public async Task<VoterId[]> FindVotersThatCannotCallBackAsync()
     {
         VoterId[] members = Known?.Voters.Members ?? [];
         VoterId? own = members.FirstOrDefault(voter => voter.Id == Id);
@@ -300,7 +300,7 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public async Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts)
+    public async Task<VoterReply> SaveWriteCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts)
     {
         bool isGranted = await TryStartVotingAsync() && voter == Id;
         if (isGranted)
@@ -316,22 +316,22 @@ public sealed partial class Voter : IVoter
     public Task<MetadataValue> GetAsync() => _queue.GetAsync();
 
     /// <inheritdoc/>
-    public Task<ChangeReply> ChangeAsync(MetadataChange change) =>
+    public Task<ProposalReply> ChangeAsync(MetadataChange change) =>
         change is VotersChange voters ? ChangeVotersAsync(voters) : _queue.ChangeAsync(change);
 
     /// <inheritdoc/>
-    public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own)
+    public Task<IAmAliveTable> ReportAliveAsync(IAmAlive? own)
     {
         if (own is not null)
         {
-            _signsOfLife[own.Member] = own;
-            if (_signsOfLife.Count > MaxMembers)
+            _iAmAliveTable[own.Member] = own;
+            if (_iAmAliveTable.Count > MaxMembers)
             {
-                _signsOfLife.Remove(_signsOfLife.Values.MinBy(static sign => sign.Time)!.Member);
+                _iAmAliveTable.Remove(_iAmAliveTable.Values.MinBy(static report => report.Time)!.Member);
             }
         }
 
-        return Task.FromResult(new SignsOfLife(_startedAt, [.. _signsOfLife.Values]));
+        return Task.FromResult(new IAmAliveTable(_startedAt, [.. _iAmAliveTable.Values]));
     }
 
     /// <summary>
@@ -341,8 +341,8 @@ public sealed partial class Voter : IVoter
     internal async Task<VoterState> RememberAsync(Ballot ballot, MetadataValue chosen)
     {
         bool isDifferent = chosen.Voters != Known?.Voters || chosen.Register != MetadataId;
-        bool isOutdated = Known?.Ballot > ballot;
-        if (isDifferent && !isOutdated)
+        bool isStale = Known?.Ballot > ballot;
+        if (isDifferent && !isStale)
         {
             _state = _state with { Known = new KnownVoters(ballot, chosen.Voters), Register = chosen.Register };
             await SaveAsync();
@@ -351,7 +351,6 @@ public sealed partial class Voter : IVoter
         return _state;
     }
 
-    /// <summary>Remembers the write count of a voter.</summary>
     internal void RememberWriteCount(Guid voter, long writeCount) =>
         _writeCounts[voter] = Math.Max(writeCount, _writeCounts.GetValueOrDefault(voter));
 
@@ -387,7 +386,7 @@ public sealed partial class Voter : IVoter
     // First checks that a majority of the new voters can vote. A voter with a restored disk reports its former id until
     // it detects the restore, and then takes a new id. If a majority of the new voters needed the former id, no
     // majority could ever answer, and the cluster metadata would be lost.
-    private async Task<ChangeReply> ChangeVotersAsync(VotersChange change)
+    private async Task<ProposalReply> ChangeVotersAsync(VotersChange change)
     {
         var next = new VoterSet(change.Expected + 1, change.Members, Leaving: []);
         if (!await _proposer.IsMajorityVotingAsync(next))

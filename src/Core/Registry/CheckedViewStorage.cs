@@ -84,7 +84,7 @@ internal sealed class CheckedViewStorage
         // Another registry may have stored a newer committed position, and the log of next.Primary may not reach that
         // position. The caller must then decide again.
         bool replacesPrimary = next.Primary != read.View.Primary;
-        if (replacesPrimary && CommittedLog.Newest(next.History, committed, current.Committed) != committed)
+        if (replacesPrimary && CommittedLog.Newest(next.Timeline, committed, current.Committed) != committed)
         {
             return false;
         }
@@ -145,7 +145,7 @@ internal sealed class CheckedViewStorage
     private bool HasPassed(TimeSpan period, long? since) => since is not { } at || _time.GetElapsedTime(at) >= period;
 
     private CommittedLog? NewestCommitted(StoredView stored, MasterView view) =>
-        CommittedLog.Newest(view.History, stored.Committed, _getCommitted());
+        CommittedLog.Newest(view.Timeline, stored.Committed, _getCommitted());
 
     private async Task<bool> WriteAsync(StoredView read, MasterView next, CommittedLog? committed)
     {

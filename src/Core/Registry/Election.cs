@@ -16,12 +16,12 @@ internal static class Election
     /// <param name="writer">
     /// The name of the node that is about to write a key, if any. That node is ranked as if it had one more key.
     /// </param>
-    /// <param name="history">The random id of the new history.</param>
+    /// <param name="timeline">The random id of the new timeline.</param>
     /// <param name="cluster">The cluster's identity.</param>
     public static MasterView? CreateFirstView(
         IReadOnlyCollection<PingReply> nodes,
         string? writer,
-        Guid history,
+        Guid timeline,
         Guid cluster
     )
     {
@@ -50,7 +50,7 @@ internal static class Election
         long epoch = nodes.Max(static node => node.HighestEpoch) + 1;
         MasterId primary = ranked[0].Id;
         MasterId? learner = ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id;
-        return new MasterView(epoch, history, primary, learner, OtherInSync: false, ClusterIdentity: cluster);
+        return new MasterView(epoch, timeline, primary, learner, OtherInSync: false, ClusterIdentity: cluster);
     }
 
     /// <summary>

@@ -31,7 +31,7 @@ internal static class FailoverPolicy
         Guid random
     )
     {
-        if (view.IsContested)
+        if (view.IsSplitBrain)
         {
             return FailoverDecision.KeepView(detector);
         }
@@ -69,7 +69,7 @@ internal static class FailoverPolicy
             Primary = primary,
             Other = PickLearner(primary, detector),
             OtherInSync = false,
-            Reservation = null,
+            RestartGrace = null,
         };
 
     /// <summary>Returns the best learner for that primary, or <see langword="null"/> if no node is eligible.</summary>
@@ -79,8 +79,8 @@ internal static class FailoverPolicy
         return Election.PickLearner(others.Where(detector.CanLearn));
     }
 
-    /// <summary>Returns a restart reservation for a master that stops, or null if it cannot have one.</summary>
-    public static RestartReservation? CreateReservationIfPossible(
+    /// <summary>Returns a restart grace for a master that stops, or null if it cannot have one.</summary>
+    public static RestartGrace? CreateRestartGraceIfPossible(
         MasterView view,
         MasterId master,
         FailureDetector detector,
@@ -101,15 +101,15 @@ internal static class FailoverPolicy
             return null;
         }
 
-        var reservation = new RestartReservation(master.Name, master.StoreId, reply.Applied, duration);
-        return CanReserve(view, reservation, detector, settings) ? reservation : null;
+        var grace = new RestartGrace(master.Name, master.StoreId, reply.Applied, duration);
+        return CanGrantGrace(view, grace, detector, settings) ? grace : null;
     }
 
-    /// <summary>Returns whether a master or the restart reservation of the view has that store id.</summary>
-    public static bool IsMasterOrReserved(MasterView view, Guid store) =>
-        view.Primary.StoreId == store || view.Other?.StoreId == store || view.Reservation?.StoreId == store;
+    /// <summary>Returns whether a master or the restart grace of the view has that store id.</summary>
+    public static bool IsMasterOrInGrace(MasterView view, Guid store) =>
+        view.Primary.StoreId == store || view.Other?.StoreId == store || view.RestartGrace?.StoreId == store;
 
-    // The primary has replied. Decides about the secondary, the restart reservation or the learner.
+    // The primary has replied. Decides about the secondary, the restart grace or the learner.
     private static FailoverDecision DecideAboutOtherMaster(
         MasterView view,
         FailureDetector detector,
@@ -124,10 +124,10 @@ internal static class FailoverPolicy
             return new FailoverDecision(change, detector);
         }
 
-        if (view.Reservation is { } reservation && IsStillReserved(view, reservation, detector, settings))
+        if (view.RestartGrace is { } grace && IsStillInGrace(view, grace, detector, settings))
         {
             PingReply? returned = detector.Replies.Values.FirstOrDefault(reply =>
-                reply.Id.StoreId == reservation.StoreId && !reply.IsLeaving
+                reply.Id.StoreId == grace.StoreId && !reply.IsLeaving
             );
             if (returned is null)
             {
@@ -166,7 +166,7 @@ internal static class FailoverPolicy
         return new FailoverDecision(change, detector with { ReturnedMaster = returned });
     }
 
-    // Returns a view with a new learner. If no node can become the learner, only removes an ended reservation or
+    // Returns a view with a new learner. If no node can become the learner, only removes an ended restart grace or
     // maintenance.
     private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
     {
@@ -176,15 +176,15 @@ internal static class FailoverPolicy
             return WithLearner(view, learner, "a second master is needed");
         }
 
-        if (view.Reservation is not null)
+        if (view.RestartGrace is not null)
         {
             return new ViewChange(
                 view with
                 {
                     Epoch = view.Epoch + 1,
-                    Reservation = null,
+                    RestartGrace = null,
                 },
-                "the reservation has ended"
+                "the restart grace has ended"
             );
         }
 
@@ -192,7 +192,7 @@ internal static class FailoverPolicy
     }
 
     private static ViewChange WithLearner(MasterView view, MasterId learner, string reason) =>
-        new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, Reservation = null }, reason);
+        new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, RestartGrace = null }, reason);
 
     // Each member of the in-sync set has stopped or restarted. A restarted one is recognized by its store.
     private static FailoverDecision ElectAfterAllMastersStopped(MasterView view, FailureDetector detector, Guid random)
@@ -248,9 +248,9 @@ internal static class FailoverPolicy
         return new FailoverDecision(Change: null, detector, older);
     }
 
-    private static bool IsStillReserved(
+    private static bool IsStillInGrace(
         MasterView view,
-        RestartReservation reservation,
+        RestartGrace grace,
         FailureDetector detector,
         RegistrySettings settings
     )
@@ -258,25 +258,25 @@ internal static class FailoverPolicy
         // The stopped master will not return in two cases: the node with its store is no longer eligible, or the node
         // with its name has another store.
         bool isGivenUp = detector.Replies.Values.Any(reply =>
-            reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name
+            reply.Id.StoreId == grace.StoreId ? !reply.IsEligible : reply.Id.Name == grace.Name
         );
         return !isGivenUp
-            && detector.ReservationAge(reservation) < reservation.Duration
-            && CanReserve(view, reservation, detector, settings);
+            && detector.RestartGraceAge(grace) < grace.Duration
+            && CanGrantGrace(view, grace, detector, settings);
     }
 
-    // A reservation needs a primary that can accept writes alone and is not leaving. The primary must also still have
+    // A restart grace needs a primary that can accept writes alone and is not leaving. The primary must also still have
     // all tombstones that the stopped master has not applied. Otherwise that master would need a full sync anyway.
-    private static bool CanReserve(
+    private static bool CanGrantGrace(
         MasterView view,
-        RestartReservation reservation,
+        RestartGrace grace,
         FailureDetector detector,
         RegistrySettings settings
     ) =>
         settings.MinInSync <= 1
         && detector.Replies.GetValueOrDefault(view.Primary.Name) is { IsLeaving: false } primary
         && primary.Id == view.Primary
-        && primary.CompactedThrough <= reservation.AppliedThrough.Sequence;
+        && primary.CompactedThrough <= grace.AppliedThrough.Sequence;
 
     // Returns a view without the maintenances that have ended, or null if no maintenance has ended. A maintenance is a
     // time for which an operator has announced that a master may be away. If an ended maintenance stayed in the view, a
@@ -284,7 +284,7 @@ internal static class FailoverPolicy
     private static ViewChange? RemoveEndedMaintenances(MasterView view, FailureDetector detector)
     {
         Maintenance? current = Maintenance.Where(view.Maintenance, one =>
-            IsMasterOrReserved(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero
+            IsMasterOrInGrace(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero
         );
         return current == view.Maintenance
             ? null
@@ -292,7 +292,7 @@ internal static class FailoverPolicy
     }
 
     // Called while the learner is doing a full sync. Finds a node that would be in sync sooner, because its store has
-    // the view's history and needs only changes. That node must reach the primary. Otherwise it would stall, be
+    // the view's timeline and needs only changes. That node must reach the primary. Otherwise it would stall, be
     // replaced and be chosen again, and so interrupt each new full sync.
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
@@ -304,7 +304,7 @@ internal static class FailoverPolicy
             bool isMaster = node.Id.StoreId == view.Primary.StoreId || node.Id.StoreId == learner.StoreId;
             bool isAvailable = detector.CanLearn(node) && !node.HasSteppedDown && node.HasReached(view.Primary);
             bool needsOnlyChanges =
-                node.History == view.History
+                node.Timeline == view.Timeline
                 && node.SyncPosition != LogPosition.Zero
                 && node.SyncPosition.Sequence >= compactedThrough;
             return !isMaster && isAvailable && needsOnlyChanges;
@@ -324,6 +324,5 @@ internal sealed record ViewChange(MasterView Next, string Reason);
 /// </param>
 internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null)
 {
-    /// <summary>Returns the decision to keep the stored view.</summary>
     public static FailoverDecision KeepView(FailureDetector detector) => new(Change: null, detector);
 }

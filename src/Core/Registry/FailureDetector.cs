@@ -77,8 +77,8 @@ internal sealed record FailureDetector
 
     private LearnerProgress? Progress { get; init; }
 
-    // The view's restart reservation, and the time at which this activation first saw it.
-    private (RestartReservation Reservation, TimeSpan Since)? Reservation { get; init; }
+    // The view's restart grace, and the time at which this activation first saw it.
+    private (RestartGrace RestartGrace, TimeSpan Since)? RestartGrace { get; init; }
 
     // The maintenances in the view, by store id. A maintenance is a time for which an operator has announced that a
     // master may be away. Since is the time at which this activation first saw the maintenance.
@@ -109,8 +109,8 @@ internal sealed record FailureDetector
         CommittedLog? afterPings = Committed;
         if (view is not null)
         {
-            beforePings = CommittedLog.Newest(view.History, stored.Committed, Committed);
-            afterPings = CommittedLog.AfterPings(beforePings, view.History, replies.Values, wallClock);
+            beforePings = CommittedLog.Newest(view.Timeline, stored.Committed, Committed);
+            afterPings = CommittedLog.AfterPings(beforePings, view.Timeline, replies.Values, wallClock);
         }
 
         bool haveAllReplied = members.All(replies.ContainsKey);
@@ -122,7 +122,7 @@ internal sealed record FailureDetector
             Rounds = Math.Min(Rounds + 1, MissedPingsLimit),
             SomeNodeSilentSince = haveAllReplied ? null : (SomeNodeSilentSince ?? now),
         };
-        if (view is null || view.IsContested)
+        if (view is null || view.IsSplitBrain)
         {
             return next;
         }
@@ -221,11 +221,10 @@ internal sealed record FailureDetector
     public bool NeedsFullSyncAfterAll(MasterId learner) =>
         learner == ReturnedMaster && Replies.GetValueOrDefault(learner.Name)?.Learner is { IsFullSync: true };
 
-    /// <summary>Returns how long this activation has known the reservation.</summary>
-    public TimeSpan ReservationAge(RestartReservation reservation) =>
-        Reservation is { } known && known.Reservation == reservation ? Now - known.Since : TimeSpan.Zero;
+    /// <summary>Returns how long this activation has known the restart grace.</summary>
+    public TimeSpan RestartGraceAge(RestartGrace grace) =>
+        RestartGrace is { } known && known.RestartGrace == grace ? Now - known.Since : TimeSpan.Zero;
 
-    /// <summary>Returns the remaining time of a maintenance.</summary>
     public TimeSpan RemainingTime(Maintenance maintenance) => maintenance.Duration - (Now - TimerOf(maintenance).Since);
 
     // True if the node is a member, and this activation has not yet run enough rounds to count it as lost.
@@ -259,12 +258,12 @@ internal sealed record FailureDetector
         return next.ToImmutable();
     }
 
-    // Each timer keeps its start time for as long as its outage, reservation or maintenance stays the same.
+    // Each timer keeps its start time for as long as its outage, restart grace or maintenance stays the same.
     private FailureDetector WithTimersFor(MasterView view) =>
         this with
         {
             Outage = OutageUnder(view),
-            Reservation = ReservationUnder(view),
+            RestartGrace = RestartGraceUnder(view),
             Maintenances = Maintenance.All(view.Maintenance).ToImmutableDictionary(static one => one.StoreId, TimerOf),
             Progress = ProgressUnder(view),
         };
@@ -279,14 +278,14 @@ internal sealed record FailureDetector
         return Outage?.Epoch == view.Epoch ? Outage : (view.Epoch, Now);
     }
 
-    private (RestartReservation Reservation, TimeSpan Since)? ReservationUnder(MasterView view)
+    private (RestartGrace RestartGrace, TimeSpan Since)? RestartGraceUnder(MasterView view)
     {
-        if (view.Reservation is not { } reservation)
+        if (view.RestartGrace is not { } grace)
         {
             return null;
         }
 
-        return Reservation?.Reservation == reservation ? Reservation : (reservation, Now);
+        return RestartGrace?.RestartGrace == grace ? RestartGrace : (grace, Now);
     }
 
     private (TimeSpan Duration, TimeSpan Since) TimerOf(Maintenance maintenance)

@@ -49,7 +49,7 @@ public sealed class MasterRegistry : IRegistry
     /// <param name="storage">Stores the view.</param>
     /// <param name="transport">Connects to the nodes.</param>
     /// <param name="time">The clock.</param>
-    /// <param name="random">The source of history ids and cluster identities.</param>
+    /// <param name="random">The source of timeline ids and cluster identities.</param>
     /// <param name="log">The log.</param>
     /// <param name="settings">The registry's settings; the defaults if <see langword="null"/>.</param>
     /// <param name="events">Records the registry's events; optional.</param>
@@ -142,7 +142,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         bool isLearner = view.Other == learner && !view.OtherInSync;
-        if (!isLearner || view.IsContested || !await HasLogThroughAsync(stored, learner, sequence))
+        if (!isLearner || view.IsSplitBrain || !await HasLogThroughAsync(stored, learner, sequence))
         {
             return view;
         }
@@ -173,7 +173,7 @@ public sealed class MasterRegistry : IRegistry
     public async Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops)
     {
         StoredView stored = await _storage.ReadAsync();
-        if (stored.View is not { } view || view.Epoch != epoch || view.Other != master || view.IsContested)
+        if (stored.View is not { } view || view.Epoch != epoch || view.Other != master || view.IsSplitBrain)
         {
             return stored.View;
         }
@@ -189,23 +189,17 @@ public sealed class MasterRegistry : IRegistry
         }
 
         FailureDetector detector = _detector.WithReplies(replies, _transport.Members, Now);
-        RestartReservation? reservation = stops
-            ? FailoverPolicy.CreateReservationIfPossible(view, master, detector, _settings)
+        RestartGrace? grace = stops
+            ? FailoverPolicy.CreateRestartGraceIfPossible(view, master, detector, _settings)
             : null;
-        if (reservation is null)
+        if (grace is null)
         {
             MasterView replaced = FailoverPolicy.NextView(view, view.Primary, detector);
             return await ReplaceAsync(stored, replaced, $"{master.Name} leaves");
         }
 
-        MasterView reserved = view with
-        {
-            Epoch = epoch + 1,
-            Other = null,
-            OtherInSync = false,
-            Reservation = reservation,
-        };
-        return await ReplaceAsync(stored, reserved, $"{master.Name} stops, for at most {reservation.Duration}");
+        MasterView withGrace = view with { Epoch = epoch + 1, Other = null, OtherInSync = false, RestartGrace = grace };
+        return await ReplaceAsync(stored, withGrace, $"{master.Name} stops, for at most {grace.Duration}");
     }
 
     /// <inheritdoc/>
@@ -234,7 +228,7 @@ public sealed class MasterRegistry : IRegistry
 
         static async Task RunAsync(Func<Task> run)
         {
-            await Task.Yield(); // so that `running` is set before the run can cause further calls
+            await Task.Yield(); // so that `running` is set before the task can cause further calls
             await run();
         }
     }
@@ -415,19 +409,19 @@ public sealed class MasterRegistry : IRegistry
         if (storesWithData == 0 && damaged is not null)
         {
             _log.NotElected(
-                $"{damaged.Id.Name} keeps a damaged store, and no other node has its data; "
+                $"{damaged.Id.Name} has quarantined a damaged store, and no other node has its data; "
                     + "an operator has to force an election"
             );
             return;
         }
 
-        Guid history = NewId();
+        Guid timeline = NewId();
         if (cluster == Guid.Empty)
         {
             cluster = NewId();
         }
 
-        if (Election.CreateFirstView(replies.Values, writer, history, cluster) is { } first)
+        if (Election.CreateFirstView(replies.Values, writer, timeline, cluster) is { } first)
         {
             await ReplaceAsync(stored, first, "the cluster had no masters");
         }
@@ -520,7 +514,7 @@ public sealed class MasterRegistry : IRegistry
 
     private CommittedLog? FindCommittedPosition(StoredView stored) =>
         stored.View is { } view
-            ? CommittedLog.Newest(view.History, stored.Committed, _detector.Committed)
+            ? CommittedLog.Newest(view.Timeline, stored.Committed, _detector.Committed)
             : stored.Committed;
 
     private Task<Dictionary<string, PingReply>> PingAsync(string[] names, bool write = true) =>
@@ -572,25 +566,25 @@ public sealed class MasterRegistry : IRegistry
         if (time > TimeSpan.Zero && _settings.MinInSync > 1)
         {
             string detail =
-                $"no reservation is kept with Masters:MinInSync={_settings.MinInSync}, "
+                $"there is no restart grace with Masters:MinInSync={_settings.MinInSync}, "
                 + "because writes need another master at once";
             return new OperatorReply(RoleOutcome.Refused, detail, stored.View);
         }
 
         MasterId? master = stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
-        RestartReservation? reservation = stored.View?.Reservation?.Name == node ? stored.View.Reservation : null;
-        bool isMasterOrReserved = master is not null || reservation is not null;
-        if (stored.View is not { } view || view.IsContested || !isMasterOrReserved)
+        RestartGrace? grace = stored.View?.RestartGrace?.Name == node ? stored.View.RestartGrace : null;
+        bool isMasterOrInGrace = master is not null || grace is not null;
+        if (stored.View is not { } view || view.IsSplitBrain || !isMasterOrInGrace)
         {
             return _transport.Members.Contains(node)
                 ? new OperatorReply(RoleOutcome.Refused, $"{node} is not a master in sync", stored.View)
                 : new OperatorReply(RoleOutcome.UnknownNode, $"no live node has the name {node}", stored.View);
         }
 
-        Guid store = master?.StoreId ?? reservation!.StoreId;
+        Guid store = master?.StoreId ?? grace!.StoreId;
         bool endsMaintenance = time == TimeSpan.Zero;
         bool hasMaintenance = Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
-        if (endsMaintenance && reservation is null && !hasMaintenance)
+        if (endsMaintenance && grace is null && !hasMaintenance)
         {
             return new OperatorReply(RoleOutcome.Done, Detail: null, view);
         }
@@ -599,17 +593,17 @@ public sealed class MasterRegistry : IRegistry
 
         // Keep the maintenances of the other masters. The maintenance of this store is replaced or ended.
         Maintenance? others = Maintenance.Where(view.Maintenance, one =>
-            one.StoreId != store && FailoverPolicy.IsMasterOrReserved(view, one.StoreId)
+            one.StoreId != store && FailoverPolicy.IsMasterOrInGrace(view, one.StoreId)
         );
         MasterView next = view with
         {
             Epoch = view.Epoch + 1,
             Maintenance = endsMaintenance ? others : new Maintenance(store, time, others),
         };
-        if (reservation is not null)
+        if (grace is not null)
         {
-            RestartReservation? changed = endsMaintenance ? null : reservation with { Duration = time };
-            next = next with { Reservation = changed };
+            RestartGrace? changed = endsMaintenance ? null : grace with { Duration = time };
+            next = next with { RestartGrace = changed };
         }
 
         string reason = endsMaintenance ? $"the maintenance of {node} has ended" : $"{node} is maintained for {time}";

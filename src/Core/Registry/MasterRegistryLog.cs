@@ -27,7 +27,6 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
         _recoveries.OnSuccess();
     }
 
-    /// <summary>Logs why no primary was elected.</summary>
     public void NotElected(string reason)
     {
         if (_elections.OnFailure(reason))
@@ -57,7 +56,6 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
         }
     }
 
-    /// <summary>Logs that the storage accepts views again.</summary>
     public void StorageRecovered()
     {
         if (_storage.OnSuccess())
@@ -67,7 +65,6 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
         }
     }
 
-    /// <summary>Logs a failed call to a node.</summary>
     [LoggerMessage(104, LogLevel.Debug, "{Node} did not answer: {Reason}")]
     public partial void CallFailed(string node, string reason);
 

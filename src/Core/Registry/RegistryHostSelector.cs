@@ -22,7 +22,7 @@ internal static class RegistryHostSelector
     /// <param name="detector">The registry's observations.</param>
     public static string Choose(string current, MasterView view, FailureDetector detector)
     {
-        if (view.IsContested)
+        if (view.IsSplitBrain)
         {
             return current;
         }
@@ -71,7 +71,7 @@ internal static class RegistryHostSelector
         // Some member is cut off from the registry's node, and no other member may be able to become the learner. The
         // primary may still reach that member, so the registry moves to the primary if a learner is needed.
         bool hasLearner = view.Other is { } learner && detector.IsAlive(learner);
-        bool needsLearner = !hasLearner && view.Reservation is null;
+        bool needsLearner = !hasLearner && view.RestartGrace is null;
         return needsLearner && HasReplied(view.Primary, detector) ? view.Primary.Name : current;
     }
 

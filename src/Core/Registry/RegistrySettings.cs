@@ -3,7 +3,7 @@ namespace Diststore.Core.Registry;
 /// <summary>Settings of the registry.</summary>
 /// <param name="MinInSync">The smallest in-sync set with which the primary accepts writes.</param>
 /// <param name="RestartGrace">
-/// How long no other node replaces a master that has stopped gracefully (its restart reservation). With zero, the
+/// How long no other node replaces a master that has stopped gracefully. With zero, the
 /// default, the master is replaced at once.
 /// </param>
 public sealed record RegistrySettings(int MinInSync = 1, TimeSpan RestartGrace = default);

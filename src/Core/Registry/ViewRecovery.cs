@@ -4,7 +4,7 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Registry;
 
-/// <summary>Restores views that the storage lost, and finds conflicting histories. Pure functions.</summary>
+/// <summary>Restores views that the storage lost, and finds conflicting timelines. Pure functions.</summary>
 internal static class ViewRecovery
 {
     // A lost view may have had successors that no node remembers. Skipping epochs ensures that none is used twice.
@@ -20,13 +20,14 @@ internal static class ViewRecovery
     private const int RecoveryGap = MinEpochsSkipped + RandomEpochsRange + MinEpochsSkipped;
 
     /// <summary>
-    /// Returns the newest view that a node remembers, among the views of the same history as <paramref name="stored"/>.
+    /// Returns the newest view that a node remembers, among the views of the same timeline as
+    /// <paramref name="stored"/>.
     /// </summary>
     public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) =>
         replies
             .Select(static reply => reply.View)
             .OfType<MasterView>()
-            .Where(view => stored is null || view.History == stored.History)
+            .Where(view => stored is null || view.Timeline == stored.Timeline)
             .MaxBy(static view => view.Epoch);
 
     /// <summary>
@@ -44,20 +45,20 @@ internal static class ViewRecovery
         epoch + MinEpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % RandomEpochsRange);
 
     /// <summary>
-    /// Returns a contested view if one of the replies is from a node that was in sync in another history.
+    /// Returns a split-brain view if one of the replies is from a node that was in sync on another timeline.
     /// </summary>
     public static ViewChange? FindConflict(MasterView view, IReadOnlyDictionary<string, PingReply> replies)
     {
         PingReply? other = replies.Values.FirstOrDefault(reply => reply.View?.ConflictsWith(view, reply.Id) == true);
-        if (other is null || view.IsContested)
+        if (other is null || view.IsSplitBrain)
         {
             return null;
         }
 
-        MasterView contested = view with { Epoch = NextEpoch(view, replies), IsContested = true };
+        MasterView splitBrain = view with { Epoch = NextEpoch(view, replies), IsSplitBrain = true };
         return new ViewChange(
-            contested,
-            $"{other.Id.Name} was in sync in another history ({other.View}); an operator has to force an election"
+            splitBrain,
+            $"{other.Id.Name} was in sync on another timeline ({other.View}); an operator has to force an election"
         );
     }
 
@@ -113,7 +114,7 @@ internal static class ViewRecovery
         MasterView? remembered = HighestRemembered(allNodes.Values, stored);
         bool isViewLost = remembered is not null && (stored is null || stored.Epoch < remembered.Epoch);
         MasterView? view = isViewLost ? remembered : stored;
-        MasterId[] inSync = view is null || view.IsContested ? [] : [.. view.InSyncSet];
+        MasterId[] inSync = view is null || view.IsSplitBrain ? [] : [.. view.InSyncSet];
         PingReply[] intactMembers = [.. allNodes.Values.Where(HasAllAcknowledgedWrites)];
 
         // The registry restores a lost view only after all members of its in-sync set have replied. If one of them

@@ -35,16 +35,13 @@ internal sealed class NodeContext
 
     public required NodeSettings Settings { get; init; }
 
-    /// <summary>The node's name.</summary>
     public string Name => Settings.Name;
 
     /// <summary>The node's store, wrapped so that the node learns of each failed operation.</summary>
     public required IStore Store { get; init; }
 
-    /// <summary>The current state of the node's store.</summary>
     public StoreState State => Store.State;
 
-    /// <summary>The node's quarantined stores.</summary>
     public IQuarantine Quarantine => Store.Quarantine;
 
     public required ITransport Transport { get; init; }
@@ -56,7 +53,6 @@ internal sealed class NodeContext
     /// <summary>The current timestamp, for <see cref="TimeSince"/>.</summary>
     public long Timestamp => Time.GetTimestamp();
 
-    /// <summary>The current time of the wall clock.</summary>
     public DateTimeOffset UtcNow => Time.GetUtcNow();
 
     public required Random Random { get; init; }
@@ -71,7 +67,7 @@ internal sealed class NodeContext
     /// <summary>The node's name, store id and incarnation id.</summary>
     public required MasterId Self { get; init; }
 
-    /// <summary>Ends the node because of an error, for instance a failed store.</summary>
+    /// <summary>Stops the node because of an error, for instance a failed store.</summary>
     public required Action<Exception> Fail { get; init; }
 
     /// <summary>Cancelled when the node stops.</summary>
@@ -136,8 +132,8 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Returns the cancellation token for a call to a node. The token is cancelled if this node stops. If
-    /// <paramref name="node"/> is the primary, the token is also cancelled when the primary leaves the in-sync set, or
+    /// Returns the cancellation token for a call to a node. It is cancelled if this node stops. If
+    /// <paramref name="node"/> is the primary, it is also cancelled when the primary leaves the in-sync set, or
     /// when this node selects a new relay.
     /// </summary>
     public CancellationToken CancellationForCallsTo(string node)
@@ -182,7 +178,7 @@ internal sealed class NodeContext
         }
     }
 
-    /// <summary>Ends the node, and makes its next start quarantine the store.</summary>
+    /// <summary>Stops the node, and makes its next start quarantine the store.</summary>
     /// <param name="reason">The kind of reason.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
     public void QuarantineStore(QuarantineReason reason, string text)
@@ -291,7 +287,7 @@ internal sealed class NodeContext
         return (isAnswered, view);
     }
 
-    /// <summary>Observes a background task. If the task fails while the node is running, the node ends.</summary>
+    /// <summary>Observes a background task. If the task fails while the node is running, the node stops.</summary>
     public void RunInBackground(Task task)
     {
         if (!task.IsCompletedSuccessfully)

@@ -11,7 +11,6 @@ namespace Diststore.Core.Replication;
 /// </summary>
 internal sealed class NodeInstruments
 {
-    /// <summary>The meter's name.</summary>
     public const string MeterName = "Diststore.Node";
 
     private static readonly KeyValuePair<string, object?> AcknowledgedTag = new("outcome", "acknowledged");
@@ -50,7 +49,7 @@ internal sealed class NodeInstruments
             "{entry}",
             "Expired entries turned into tombstones as the primary."
         );
-        _evictedEntries = Counter("diststore.entries.evicted", "{entry}", "Keys of caches evicted as the primary.");
+        _evictedEntries = Counter("diststore.entries.evicted", "{entry}", "Keys evicted as the primary.");
         _syncedEntries = Counter(
             "diststore.sync.entries",
             "{entry}",
@@ -58,12 +57,11 @@ internal sealed class NodeInstruments
         );
         _misses = Counter("diststore.reads.missed", "{read}", "Reads that were not answered from what the node holds.");
 
-        // In the names of metrics, a who-has query is called a question.
-        _queriesSent = Counter("diststore.questions.sent", "{question}", "Who-has queries sent.");
-        _queriesAnswered = Counter("diststore.questions.answered", "{question}", "Who-has queries that were answered.");
-        _queriesTimedOut = Counter("diststore.questions.timedout", "{question}", "Who-has queries that timed out.");
+        _queriesSent = Counter("diststore.whohas.sent", "{query}", "Who-has queries sent.");
+        _queriesAnswered = Counter("diststore.whohas.answered", "{query}", "Who-has queries that were answered.");
+        _queriesTimedOut = Counter("diststore.whohas.timedout", "{query}", "Who-has queries that timed out.");
         _answerDatagrams = Counter(
-            "diststore.questions.answers",
+            "diststore.whohas.answers",
             "{datagram}",
             "Answers to who-has queries, including late ones."
         );
@@ -116,7 +114,7 @@ internal sealed class NodeInstruments
             WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.Conflict => RefusedOnEvaluationTag,
             WriteOutcome.OverQuota or WriteOutcome.TooLarge or WriteOutcome.IdempotencyKeyReused =>
                 RefusedOnEvaluationTag,
-            WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated =>
+            WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.PositionExpired =>
                 MayBeRetriedTag,
             _ => UnknownTag,
         };

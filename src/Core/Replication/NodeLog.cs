@@ -15,7 +15,7 @@ internal static partial class NodeLog
     [LoggerMessage(2, LogLevel.Debug, "The registry did not answer: {Reason}")]
     public static partial void RegistryCallFailed(this ILogger log, string reason);
 
-    [LoggerMessage(3, LogLevel.Error, "The node has failed and ends")]
+    [LoggerMessage(3, LogLevel.Error, "The node has failed and stops")]
     public static partial void Failed(this ILogger log, Exception reason);
 
     [LoggerMessage(4, LogLevel.Information, "{Role} in {View}")]
@@ -53,10 +53,10 @@ internal static partial class NodeLog
     [LoggerMessage(
         12,
         LogLevel.Error,
-        "{View} has another history than {Remembered}, in which this node was in sync. "
+        "{View} is on a different timeline from {Remembered}, in which this node was in sync. "
             + "An operator must force an election"
     )]
-    public static partial void ConflictingHistory(this ILogger log, MasterView view, MasterView remembered);
+    public static partial void ConflictingTimeline(this ILogger log, MasterView view, MasterView remembered);
 
     [LoggerMessage(13, LogLevel.Information, "Handing the primary role to {Other}")]
     public static partial void HandingOver(this ILogger log, MasterId other);

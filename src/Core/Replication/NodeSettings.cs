@@ -12,7 +12,7 @@ public sealed record NodeSettings
     /// <summary>The timeout of a who-has query. Afterwards the node asks the primary.</summary>
     public TimeSpan WhoHasTimeout { get; init; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>True if the node may become a master. If false, it only keeps copies.</summary>
+    /// <summary>True if the node may become a master. If false, it is always a cache node.</summary>
     public bool IsEligible { get; init; } = true;
 
     /// <summary>The primary refuses writes while the in-sync set has fewer members than this: 1 or 2.</summary>
@@ -23,8 +23,8 @@ public sealed record NodeSettings
     /// </summary>
     public long DataMaxBytes { get; init; }
 
-    /// <summary>The key groups from which the primary evicts; never 0. Needs <see cref="DataMaxBytes"/>.</summary>
-    public IReadOnlyList<int> CacheGroups { get; init; } = [];
+    /// <summary>The Redis databases from which the primary evicts; never 0. Needs <see cref="DataMaxBytes"/>.</summary>
+    public IReadOnlyList<int> EvictableDatabases { get; init; } = [];
 
     /// <summary>The maximum total size of the keys and values of local-only entries on this node.</summary>
     public long LocalMaxBytes { get; init; } = 64L << 20;
@@ -44,7 +44,8 @@ public sealed record NodeSettings
     /// The retention time of short-lived idempotency records: the longest time for which a client repeats such a
     /// request (<see cref="IdempotencyToken.MaxShortLifetime"/>), plus 15 seconds. The extra time is needed because the
     /// committed position in a request (<see cref="IdempotencyToken.Position"/>) can be up to 15 seconds older than the
-    /// first attempt. Once records after that position have expired, the primary refuses the request as outdated.
+    /// first attempt. Once records after that position have expired, the primary refuses the request with "position
+    /// expired".
     /// </summary>
     internal TimeSpan ShortIdempotencyRetention { get; init; } =
         IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
@@ -72,11 +73,11 @@ public sealed record NodeSettings
     /// </summary>
     internal TimeSpan WriteTimeout => 4 * ReplyTimeout;
 
-    /// <summary>Memory limit of the copies.</summary>
-    public long CopiesMaxBytes { get; init; } = 256L << 20;
+    /// <summary>Memory limit of the local cache.</summary>
+    public long LocalCacheMaxBytes { get; init; } = 256L << 20;
 
-    /// <summary>The maximum time for which a copy is kept.</summary>
-    public static TimeSpan CopiesTimeToLive { get; } = TimeSpan.FromMinutes(5);
+    /// <summary>The maximum time for which an entry stays in the local cache.</summary>
+    public static TimeSpan LocalCacheTimeToLive { get; } = TimeSpan.FromMinutes(5);
 
     /// <summary>The maximum age of the result of a normal read.</summary>
     public TimeSpan MaxStaleness { get; init; } = TimeSpan.FromSeconds(1);
@@ -90,7 +91,7 @@ public sealed record NodeSettings
 
     private static TimeSpan MaxLocalOnlyBound { get; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>The duration of the restart reservation for a master that stopped gracefully.</summary>
+    /// <summary>The duration of the restart grace for a master that stopped gracefully.</summary>
     public TimeSpan RestartGrace { get; init; }
 
     /// <summary>
@@ -127,7 +128,7 @@ public sealed record NodeSettings
     /// <summary>Returns the nodes that are down. Thread-safe.</summary>
     public Func<IReadOnlyList<DownNode>> Down { get; init; } = static () => [];
 
-    /// <summary>True if the node's HTTP API requires a bearer token, for operators.</summary>
+    /// <summary>True if the node's HTTP API requires an access token, for operators.</summary>
     public bool RequiresToken { get; init; }
 
     /// <summary>

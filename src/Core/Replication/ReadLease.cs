@@ -4,9 +4,9 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// Both sides of the lease that lets the primary answer strong reads without asking the other master, as in PacificA
-/// (Lin et al. 2008, section 2.3). The required acknowledger grants the lease whenever it confirms the primary's epoch.
-/// If the acknowledger becomes the primary itself, it first waits until the lease has ended. Only reads rest on the
+/// Both sides of the read lease, which lets the primary answer strong reads without asking the other master, as in
+/// PacificA (Lin et al. 2008, section 2.3). The synchronous replica grants the lease whenever it confirms the primary's
+/// epoch. If the replica becomes the primary itself, it first waits until the lease has ended. Only reads rest on the
 /// lease. Node scheduler only, except for members that are marked as thread-safe.
 /// </summary>
 /// <remarks>
@@ -18,12 +18,12 @@ internal sealed class ReadLease
     /// <summary>The duration at the primary, from the moment at which it sent the confirmed message.</summary>
     public static readonly TimeSpan Duration = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>The duration at the acknowledger, from its confirmation. The margin is for the clocks' rates.</summary>
-    public static readonly TimeSpan DurationAtAcknowledger = TimeSpan.FromMilliseconds(250);
+    /// <summary>The duration at the replica, from its confirmation. The margin is for the clocks' rates.</summary>
+    public static readonly TimeSpan DurationAtReplica = TimeSpan.FromMilliseconds(250);
 
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
-    private volatile Term? _term; // null while this node holds no lease
+    private volatile Term? _term; // null while this node holds no read lease
     private int _isRenewing; // 1 while a renewal is under way; interlocked
     private FreshnessTimestamp _lastGrantedAt;
 
@@ -32,8 +32,8 @@ internal sealed class ReadLease
         _context = context;
         _roleManager = roleManager;
 
-        // This node may have granted a lease just before it restarted. A node persists a view before it acts in that
-        // view, so a store without a view has granted none.
+        // This node may have granted a read lease just before it restarted. A node persists a view before it acts in
+        // that view, so a store without a view has granted none.
         bool mayHaveGranted = context.State.View is not null;
         _lastGrantedAt = mayHaveGranted ? FreshnessTimestamp.Now(context.Time) : FreshnessTimestamp.Never;
     }
@@ -43,24 +43,24 @@ internal sealed class ReadLease
     /// </summary>
     public void Grant() => _lastGrantedAt = FreshnessTimestamp.Now(_context.Time);
 
-    /// <summary>Waits until no former primary can hold a lease that this node has granted.</summary>
+    /// <summary>Waits until no former primary can hold a read lease that this node has granted.</summary>
     public async Task WaitUntilGrantsHaveEndedAsync()
     {
         // A timer can fire early, so the clock decides.
         TimeSpan age = _lastGrantedAt.Age(_context.Time);
-        while (age < DurationAtAcknowledger)
+        while (age < DurationAtReplica)
         {
-            TimeSpan left = DurationAtAcknowledger - age;
+            TimeSpan left = DurationAtReplica - age;
             await _context.Delay(left + TimeSpan.FromMilliseconds(1));
             age = _lastGrantedAt.Age(_context.Time);
         }
     }
 
-    /// <summary>Records that the required acknowledger has confirmed a message of this primary.</summary>
+    /// <summary>Records that the synchronous replica has confirmed a message of this primary.</summary>
     /// <param name="view">The view in the message.</param>
     /// <param name="sentAt">
-    /// The time at which the message was sent; <see cref="FreshnessTimestamp.Always"/> if there is no required
-    /// acknowledger.
+    /// The time at which the message was sent; <see cref="FreshnessTimestamp.Always"/> if there is no synchronous
+    /// replica.
     /// </param>
     public void Extend(MasterView view, FreshnessTimestamp sentAt)
     {
@@ -70,7 +70,7 @@ internal sealed class ReadLease
         }
     }
 
-    /// <summary>Ends the lease of this primary, because its view or its required acknowledger changes.</summary>
+    /// <summary>Ends the read lease of this primary, because its view or its synchronous replica changes.</summary>
     public void End() => _term = null;
 
     /// <summary>

@@ -26,23 +26,22 @@ internal sealed class RoleManager
     private (string Name, FreshnessTimestamp AliveAt)? _lostPrimary;
 
     /// <param name="context">The node's services.</param>
-    /// <param name="copies">The node's copies. They are dropped when the node joins or leaves the in-sync set.</param>
+    /// <param name="cache">The node's local cache. It is cleared when the node joins or leaves the in-sync set.</param>
     /// <param name="locals">The node's local-only entries.</param>
     /// <param name="onApplied">Called at the primary with each committed and applied batch.</param>
-    public RoleManager(NodeContext context, LocalCache copies, LocalOnlyEntries locals, Action<Batch> onApplied)
+    public RoleManager(NodeContext context, LocalCache cache, LocalOnlyEntries locals, Action<Batch> onApplied)
     {
         _context = context;
         _onApplied = onApplied;
-        Copies = copies;
+        LocalCache = cache;
         LocalEntries = locals;
         Views = new ViewTracker(context, EnterActiveView);
-        Lease = new ReadLease(context, this);
+        ReadLease = new ReadLease(context, this);
         Replication = new ReplicationHandler(context, this);
         LostWrites = new LostWritesCheck(context, Views);
         Scrubber = new Scrubber(context, this);
     }
 
-    /// <summary>The known views and the one that this node acts in.</summary>
     public ViewTracker Views { get; }
 
     /// <summary>This node's role in the view that it acts in.</summary>
@@ -58,23 +57,20 @@ internal sealed class RoleManager
         private set => _learner = value;
     }
 
-    /// <summary>The lease that this node holds as the primary, or has granted to the primary.</summary>
-    public ReadLease Lease { get; }
+    /// <summary>The read lease that this node holds as the primary, or has granted to the primary.</summary>
+    public ReadLease ReadLease { get; }
 
-    /// <summary>Handles the primary's replication requests.</summary>
     public ReplicationHandler Replication { get; }
 
-    /// <summary>Finds out whether writes that this node had applied were lost.</summary>
     public LostWritesCheck LostWrites { get; }
 
-    /// <summary>Checks whether the node's store is intact.</summary>
     public Scrubber Scrubber { get; }
 
     /// <summary>True if this node is a learner that receives new batches.</summary>
     public bool IsStreaming => Role == NodeRole.Learner && Learner is { IsStreaming: true };
 
-    /// <summary>The copies of a node that is not in sync.</summary>
-    public LocalCache Copies { get; }
+    /// <summary>Serves reads while this node is not an in-sync master.</summary>
+    public LocalCache LocalCache { get; }
 
     /// <summary>The node's local-only entries. The primary tracks which nodes have some.</summary>
     public LocalOnlyEntries LocalEntries { get; }
@@ -130,7 +126,7 @@ internal sealed class RoleManager
 
     /// <summary>
     /// Ends the state in which this primary's data counts as always current. That state holds while no other node can
-    /// replace the primary, so it ends when another master becomes the required acknowledger. The data then counts as
+    /// replace the primary, so it ends when another master becomes the synchronous replica. The data then counts as
     /// current as of now, and later reads need a verification again.
     /// </summary>
     public void StartAgingData()
@@ -141,16 +137,16 @@ internal sealed class RoleManager
         }
     }
 
-    /// <summary>Drops copies according to a page of the primary's invalidations.</summary>
-    public void OnInvalidations(LocalCache.CopyState stateAtPoll, InvalidationPage page, FreshnessTimestamp pollSentAt)
+    /// <summary>Drops cached entries according to a page of the primary's invalidations.</summary>
+    public void OnInvalidations(LocalCache.CacheState stateAtPoll, InvalidationPage page, FreshnessTimestamp pollSentAt)
     {
-        switch (Copies.Advance(stateAtPoll, page, pollSentAt))
+        switch (LocalCache.Advance(stateAtPoll, page, pollSentAt))
         {
             case LocalCache.AdvanceResult.Advanced:
                 Changes.Add(page.Changes, page.Through);
                 break;
             case LocalCache.AdvanceResult.Reset:
-                Changes.Reset(page.History, page.Through);
+                Changes.Reset(page.Timeline, page.Through);
                 break;
             default:
                 return;
@@ -163,8 +159,8 @@ internal sealed class RoleManager
     }
 
     /// <summary>
-    /// Adds an applied batch to the recent changes. Does nothing on a learner. A learner still serves copies, so its
-    /// recent changes come from <see cref="OnInvalidations"/>.
+    /// Adds an applied batch to the recent changes. Does nothing on a learner. A learner still serves from its local
+    /// cache, so its recent changes come from <see cref="OnInvalidations"/>.
     /// </summary>
     public void OnApplied(Batch batch)
     {
@@ -183,7 +179,7 @@ internal sealed class RoleManager
     {
         if (Changes.End.Sequence < applied.Sequence)
         {
-            Changes.Reset(Views.Active!.History, _context.State.Applied);
+            Changes.Reset(Views.Active!.Timeline, _context.State.Applied);
         }
     }
 
@@ -198,9 +194,9 @@ internal sealed class RoleManager
     private void EnterActiveView(MasterView? former)
     {
         MasterView view = Views.Active!;
-        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Copies;
+        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Cache;
         NodeRole role = Role;
-        bool isNewHistory = former is not null && former.History != view.History;
+        bool isNewTimeline = former is not null && former.Timeline != view.Timeline;
         _context.Log.Acting(role, view);
         if (role == NodeRole.Secondary && Learner is { } learner)
         {
@@ -221,11 +217,11 @@ internal sealed class RoleManager
             _lostPrimary = null;
         }
 
-        if (isNewHistory || formerRole.IsInSyncMaster() != role.IsInSyncMaster())
+        if (isNewTimeline || formerRole.IsInSyncMaster() != role.IsInSyncMaster())
         {
-            // Drop the copies first, so that no read finds an old copy after UpdateReadSource.
-            Copies.Clear();
-            Changes.Reset(view.History, _context.State.Applied);
+            // Clear the local cache first, so that no read finds a stale entry after UpdateReadSource.
+            LocalCache.Clear();
+            Changes.Reset(view.Timeline, _context.State.Applied);
             UpdateReadSource(FreshnessTimestamp.Never);
         }
         else
@@ -242,7 +238,7 @@ internal sealed class RoleManager
         {
             ActAsPrimary(view);
         }
-        else if (role == NodeRole.Copies)
+        else if (role == NodeRole.Cache)
         {
             _context.RunInBackground(LostWrites.RunAsync(view));
         }
@@ -282,7 +278,7 @@ internal sealed class RoleManager
     // `clock` is an estimate of the primary's clock. If a caller omits the argument, the former estimate is dropped on
     // purpose, because an estimate is valid only in the view in which it was received.
     private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null) =>
-        _readSource = new ReadSource(ChooseReadSourceKind(), Views.Active?.History ?? Guid.Empty, currentAsOf, clock);
+        _readSource = new ReadSource(ChooseReadSourceKind(), Views.Active?.Timeline ?? Guid.Empty, currentAsOf, clock);
 
     private ReadSourceKind ChooseReadSourceKind()
     {
@@ -293,7 +289,7 @@ internal sealed class RoleManager
 
         if (!Role.IsInSyncMaster() || !_context.State.IsFullySynced)
         {
-            return ReadSourceKind.Copies;
+            return ReadSourceKind.LocalCache;
         }
 
         return Primary is { IsReady: true } ? ReadSourceKind.StoreAsPrimary : ReadSourceKind.Store;

@@ -16,7 +16,6 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     private volatile MasterView? _active;
     private volatile MasterView? _conflictingView;
 
-    /// <summary>The newest view that this node knows.</summary>
     public MasterView? Newest
     {
         get => _newest;
@@ -31,26 +30,22 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     }
 
     /// <summary>
-    /// A newer view of another history, which this node does not adopt, because the node's store may hold acknowledged
-    /// writes that the other history lacks. An operator has to decide.
+    /// A newer view of another timeline, which this node does not adopt, because the node's store may hold acknowledged
+    /// writes that the other timeline lacks. An operator has to decide.
     /// </summary>
     public MasterView? ConflictingView => _conflictingView;
 
     /// <summary>
-    /// This node's role in the view that it acts in. Without a view, the node is not a master and only keeps copies.
+    /// This node's role in the view that it acts in. Without a view, it is a cache node.
     /// </summary>
-    public NodeRole Role => Active?.RoleOf(context.Self) ?? NodeRole.Copies;
+    public NodeRole Role => Active?.RoleOf(context.Self) ?? NodeRole.Cache;
 
-    /// <summary>Returns whether this node knows no newer view.</summary>
     public bool IsNewest(MasterView view) => Newest == view;
 
-    /// <summary>Returns whether this node acts in that view.</summary>
     public bool IsActiveIn(MasterView view) => Active == view;
 
-    /// <summary>Returns whether this node acts in the view of that epoch.</summary>
     public bool IsActiveIn(long epoch) => Active?.Epoch == epoch;
 
-    /// <summary>Returns whether this node acts in the view of that epoch and knows no newer one.</summary>
     public bool IsActiveAndNewest(long epoch) => Active?.Epoch == epoch && Newest?.Epoch == epoch;
 
     /// <summary>
@@ -87,10 +82,10 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
 
         if (known?.ConflictsWith(view, context.Self) == true)
         {
-            if (ConflictingView?.History != view.History)
+            if (ConflictingView?.Timeline != view.Timeline)
             {
-                context.Log.ConflictingHistory(view, known);
-                context.Events.ConflictingHistory();
+                context.Log.ConflictingTimeline(view, known);
+                context.Events.ConflictingTimeline();
             }
 
             _conflictingView = view;

@@ -5,7 +5,7 @@ namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Sums up the counts and the digest of a <see cref="StoreState"/>. Every store uses this class, so that all stores
-/// count each kind of row alike. Not thread-safe.
+/// count each kind of key alike. Not thread-safe.
 /// </summary>
 public sealed class EntryCounts
 {
@@ -25,31 +25,31 @@ public sealed class EntryCounts
     /// <param name="expires">True if it has an expiry time.</param>
     public void Add(string key, int sign, long liveBytes, long hash, bool expires)
     {
-        if (InternalKeys.IsInDigest(key))
+        if (SystemKeys.IsInDigest(key))
         {
             _digest += sign * hash;
         }
 
-        if (!InternalKeys.IsInternal(key))
+        if (!SystemKeys.IsSystem(key))
         {
             _entries += sign;
             _liveBytes += sign * liveBytes;
-            int group = KeyGroups.Of(key);
-            if (group >= 0)
+            int database = DatabasePrefixes.Of(key);
+            if (database >= 0)
             {
-                _keys[group] += sign;
-                _keys[KeyGroups.Count + group] += expires ? sign : 0;
+                _keys[database] += sign;
+                _keys[DatabasePrefixes.Count + database] += expires ? sign : 0;
             }
         }
-        else if (InternalKeys.IsPage(key))
+        else if (SystemKeys.IsPage(key))
         {
             _liveBytes += sign * liveBytes;
         }
-        else if (InternalKeys.IsIdempotencyRecord(key))
+        else if (SystemKeys.IsIdempotencyRecord(key))
         {
             _records += sign;
         }
-        else if (InternalKeys.IsShortIdempotencyRecord(key))
+        else if (SystemKeys.IsShortIdempotencyRecord(key))
         {
             _shortRecords += sign;
             _shortRecordBytes += sign * liveBytes;

@@ -51,8 +51,8 @@ internal sealed class FailureReportingStore(
     public ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
         ReportIfFails(inner.RememberCandidateAsync(epoch, candidate), onWriteFailed);
 
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
-        ReportIfFails(inner.StartSyncAsync(epoch, kind, history), onWriteFailed);
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline) =>
+        ReportIfFails(inner.StartSyncAsync(epoch, kind, timeline), onWriteFailed);
 
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
         ReportIfFails(inner.WritePageAsync(epoch, after, page), onWriteFailed);
@@ -87,15 +87,16 @@ internal sealed class FailureReportingStore(
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         ReportIfFails(inner.ReadSnapshotAsync(keys, maxBytes), onReadFailed);
 
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
-        ReportIfFails(inner.ReadHeadsAsync(keys), onReadFailed);
+    public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
+        ReportIfFails(inner.ReadHeadersAsync(keys), onReadFailed);
 
     public ValueTask<bool> PurgeIdempotencyRecordsAsync() =>
         ReportIfFails(inner.PurgeIdempotencyRecordsAsync(), onWriteFailed);
 
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ReportIfFails(inner.ScanAsync(scan), onReadFailed);
 
-    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => ReportIfFails(inner.ScanHeadsAsync(scan), onReadFailed);
+    public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) =>
+        ReportIfFails(inner.ScanHeadersAsync(scan), onReadFailed);
 
     public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
         ReportIfFails(inner.ReadChangesAsync(since, maxBytes), onReadFailed);
@@ -103,7 +104,7 @@ internal sealed class FailureReportingStore(
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
         ReportIfFails(inner.ReadChangeIndexAsync(since, maxRows), onReadFailed);
 
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind) =>
+    public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind) =>
         ReportIfFails(inner.ReadExpiredAsync(now, limit, kind), onReadFailed);
 
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ReportIfFails(inner.ScrubAsync(restart), onReadFailed);
@@ -174,7 +175,7 @@ internal sealed class FailureReportingStore(
 
         public KeyState Read(string key, bool needsValue) => store.ReadAndReport(() => inner.Read(key, needsValue));
 
-        public HeadPage ScanHeads(HeadScan scan) => store.ReadAndReport(() => inner.ScanHeads(scan));
+        public HeaderPage ScanHeaders(HeaderScan scan) => store.ReadAndReport(() => inner.ScanHeaders(scan));
 
         public void Dispose() => inner.Dispose();
     }

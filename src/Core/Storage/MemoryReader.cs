@@ -20,7 +20,7 @@ internal sealed class MemoryReader(IStore store) : IKeyReader
         return isRead ? KeyState.Of(entry) : throw new TooCostlyException();
     }
 
-    public HeadPage ScanHeads(HeadScan scan) => throw new TooCostlyException();
+    public HeaderPage ScanHeaders(HeaderScan scan) => throw new TooCostlyException();
 
     public void Dispose() { }
 }

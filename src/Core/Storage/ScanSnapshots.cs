@@ -2,7 +2,7 @@ using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Storage;
 
-/// <summary>Keeps snapshots between the pages of scans (<see cref="HeadScan.Snapshot"/>). Thread-safe.</summary>
+/// <summary>Keeps snapshots between the pages of scans (<see cref="HeaderScan.Snapshot"/>). Thread-safe.</summary>
 /// <typeparam name="T">The store's kind of snapshot.</typeparam>
 /// <param name="time">The clock.</param>
 /// <param name="release">Frees a snapshot.</param>
@@ -24,10 +24,10 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
     /// Reads a page from the snapshot with this id, or from a new snapshot if none has the id. Keeps the snapshot if
     /// more pages follow.
     /// </summary>
-    public HeadPage Read(Guid id, Func<T> create, Func<T, HeadPage> read)
+    public HeaderPage Read(Guid id, Func<T> create, Func<T, HeaderPage> read)
     {
         T snapshot = Take(id) ?? create();
-        HeadPage? page = null;
+        HeaderPage? page = null;
         try
         {
             page = read(snapshot);

@@ -37,12 +37,6 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     // after the send loop has ended.
     private EventPage _lastSentPage = EventPage.None;
 
-    /// <param name="log">The events that this node knows.</param>
-    /// <param name="grains">Reaches the other nodes.</param>
-    /// <param name="members">The live nodes.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="logger">The text log of the process.</param>
-    /// <param name="meters">Creates the meter. If it is null, there are no metrics.</param>
     public ClusterEvents(
         EventLog log,
         IGrainFactory grains,

@@ -44,7 +44,6 @@ public sealed class EventLog
     /// <summary>Records the events of this node.</summary>
     public EventRecorder Recorder { get; }
 
-    /// <summary>The node's name.</summary>
     internal string Node { get; }
 
     /// <summary>Completes when this node has recorded another event.</summary>
@@ -82,7 +81,6 @@ public sealed class EventLog
         recorded.SetResult();
     }
 
-    /// <summary>Adds events of other nodes.</summary>
     internal void Add(IEnumerable<ClusterEvent> events)
     {
         lock (_lock)
@@ -169,7 +167,7 @@ public sealed class EventLog
         return count <= MaxPerMinute;
     }
 
-    // Several nodes record the start or end of a node, under the same event id but at different times. The earliest
+    // Several nodes record the start or stop of a node, under the same event id but at different times. The earliest
     // record replaces the others, so that all nodes agree.
     private void StoreIfNewOrEarlier(ClusterEvent clusterEvent, bool isToSend)
     {

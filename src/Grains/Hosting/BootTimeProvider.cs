@@ -4,7 +4,7 @@ namespace Diststore.Grains.Hosting;
 
 /// <summary>
 /// The system's clock, with timestamps that go on counting while the machine is suspended. With .NET's own timestamps,
-/// a primary would wake up and believe that its lease is still valid. Thread-safe.
+/// a primary would wake up and believe that its read lease is still valid. Thread-safe.
 /// </summary>
 internal sealed class BootTimeProvider : TimeProvider
 {

@@ -53,7 +53,7 @@ public static class DiststoreGrainsExtensions
         services.AddSingleton<ITransport, GrainTransport>();
         services.AddSingleton(new GatewayRequests(maxValueBytes, settings.Commands));
         services.AddSingleton<ClusterMonitor>();
-        services.AddSingleton<IClusterStats>(static provider => new SharedStats(
+        services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(
             provider.GetRequiredService<ClusterMonitor>(),
             provider.GetRequiredService<TimeProvider>()
         ));

@@ -13,15 +13,15 @@ internal static class BitCommands
     private const int ByteBits = 8;
     private const int WordBits = 64;
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("getbit", 3, ReadsValues, GetBit),
         new("setbit", 4, Write | ReadsValues | Grows, SetBit),
         new("bitcount", -2, ReadsValues, CountOnes),
         new("bitpos", -3, ReadsValues, FindBit),
         new("bitop", -4, Write | ReadsValues | Grows | Slow, Combine, new KeySpec(First: 2, KeySpec.ToEnd)),
-        new("bitfield", -2, Write | ReadsValues | Grows, static call => UseFields(call, mayWrite: true)),
-        new("bitfield_ro", -2, ReadsValues, static call => UseFields(call, mayWrite: false)),
+        new("bitfield", -2, Write | ReadsValues | Grows, static context => UseFields(context, mayWrite: true)),
+        new("bitfield_ro", -2, ReadsValues, static context => UseFields(context, mayWrite: false)),
     ];
 
     private static int BitAt(byte[] value, long offset) =>
@@ -39,56 +39,56 @@ internal static class BitCommands
     private static long ReadOffset(ReadOnlySpan<byte> argument, int unitBits = 1)
     {
         bool isValid = Numbers.TryParse(argument, out long units) && units >= 0 && units <= uint.MaxValue / unitBits;
-        Call.Require(isValid, "ERR bit offset is not an integer or out of range");
+        CommandContext.Require(isValid, "ERR bit offset is not an integer or out of range");
         return units * unitBits;
     }
 
     // Reads the option BYTE or BIT, which may be missing. Returns the bits of that unit.
-    private static int ReadUnit(Call call, int index)
+    private static int ReadUnit(CommandContext context, int index)
     {
-        string unit = index < call.Count ? call.OptionAt(index) : "BYTE";
-        Call.RequireSyntax(unit is "BYTE" or "BIT");
+        string unit = index < context.Count ? context.OptionAt(index) : "BYTE";
+        CommandContext.RequireSyntax(unit is "BYTE" or "BIT");
         return unit == "BYTE" ? ByteBits : 1;
     }
 
-    private static void GetBit(Call call)
+    private static void GetBit(CommandContext context)
     {
-        long offset = ReadOffset(call[2]);
-        call.Reply.Integer(BitAt(call.StringOf(call.Key) ?? [], offset));
+        long offset = ReadOffset(context[2]);
+        context.Reply.Integer(BitAt(context.StringOf(context.Key) ?? [], offset));
     }
 
-    private static void SetBit(Call call)
+    private static void SetBit(CommandContext context)
     {
-        var bit = new Field(ReadOffset(call[2]), Bits: 1, IsSigned: false);
-        Call.Require(call[3] is [(byte)'0' or (byte)'1'], "ERR bit is not an integer or out of range");
-        byte[] former = call.StringOf(call.Key) ?? [];
-        byte[] value = StringCommands.CopyOf(call, former, bit.EndByte);
-        bit.WriteTo(value, call.IntegerAt(3));
-        UpdateIfChanged(call, former, value);
-        call.Reply.Integer(bit.ReadFrom(former));
+        var bit = new Field(ReadOffset(context[2]), Bits: 1, IsSigned: false);
+        CommandContext.Require(context[3] is [(byte)'0' or (byte)'1'], "ERR bit is not an integer or out of range");
+        byte[] former = context.StringOf(context.Key) ?? [];
+        byte[] value = StringCommands.CopyOf(context, former, bit.EndByte);
+        bit.WriteTo(value, context.IntegerAt(3));
+        UpdateIfChanged(context, former, value);
+        context.Reply.Integer(bit.ReadFrom(former));
     }
 
-    private static void UpdateIfChanged(Call call, byte[] former, byte[] value)
+    private static void UpdateIfChanged(CommandContext context, byte[] former, byte[] value)
     {
         if (!value.AsSpan().SequenceEqual(former))
         {
-            StringCommands.Update(call, value);
+            StringCommands.Update(context, value);
         }
     }
 
     // BITCOUNT key [start stop [BYTE|BIT]]
-    private static void CountOnes(Call call)
+    private static void CountOnes(CommandContext context)
     {
-        if (call.StringOf(call.Key) is not { } value)
+        if (context.StringOf(context.Key) is not { } value)
         {
-            call.Reply.Integer(0);
+            context.Reply.Integer(0);
             return;
         }
 
-        Call.RequireSyntax(call.Count is 2 or 4 or 5);
-        long start = call.Count > 2 ? call.IntegerAt(2) : 0;
-        long stop = call.Count > 2 ? call.IntegerAt(3) : -1;
-        int unitBits = ReadUnit(call, index: 4);
+        CommandContext.RequireSyntax(context.Count is 2 or 4 or 5);
+        long start = context.Count > 2 ? context.IntegerAt(2) : 0;
+        long stop = context.Count > 2 ? context.IntegerAt(3) : -1;
+        int unitBits = ReadUnit(context, index: 4);
         RankRange units = StringCommands.RangeOf(start, stop, (long)value.Length * ByteBits / unitBits);
         var range = new RankRange(units.First * unitBits, units.Count * unitBits);
         long count = 0;
@@ -100,26 +100,26 @@ internal static class BitCommands
             offset += word is null ? 1 : WordBits;
         }
 
-        call.Reply.Integer(count);
+        context.Reply.Integer(count);
     }
 
     // BITPOS key bit [start [stop [BYTE|BIT]]]
-    private static void FindBit(Call call)
+    private static void FindBit(CommandContext context)
     {
         const int NotFound = -1;
-        long wanted = call.IntegerAt(2);
-        Call.Require(wanted is 0 or 1, "ERR The bit argument must be 1 or 0.");
-        if (call.StringOf(call.Key) is not { } value)
+        long wanted = context.IntegerAt(2);
+        CommandContext.Require(wanted is 0 or 1, "ERR The bit argument must be 1 or 0.");
+        if (context.StringOf(context.Key) is not { } value)
         {
-            call.Reply.Integer(wanted == 0 ? 0 : NotFound);
+            context.Reply.Integer(wanted == 0 ? 0 : NotFound);
             return;
         }
 
-        Call.RequireSyntax(call.Count <= 6);
-        bool hasStop = call.Count > 4;
-        long start = call.Count > 3 ? call.IntegerAt(3) : 0;
-        int unitBits = ReadUnit(call, index: 5);
-        long stop = hasStop ? call.IntegerAt(4) : -1;
+        CommandContext.RequireSyntax(context.Count <= 6);
+        bool hasStop = context.Count > 4;
+        long start = context.Count > 3 ? context.IntegerAt(3) : 0;
+        int unitBits = ReadUnit(context, index: 5);
+        long stop = hasStop ? context.IntegerAt(4) : -1;
         long length = (long)value.Length * ByteBits / unitBits;
         var units = RankRange.Of(start, Math.Max(stop, -length), length);
         var range = new RankRange(units.First * unitBits, units.Count * unitBits);
@@ -132,13 +132,13 @@ internal static class BitCommands
 
         // Without a stop, the zeros behind the string count too.
         bool findsZeroBehind = wanted == 0 && !hasStop && range.Count > 0;
-        call.Reply.Integer(offset < range.End || findsZeroBehind ? offset : NotFound);
+        context.Reply.Integer(offset < range.End || findsZeroBehind ? offset : NotFound);
     }
 
     // BITOP operation target source...
-    private static void Combine(Call call)
+    private static void Combine(CommandContext context)
     {
-        string operation = call.OptionAt(1);
+        string operation = context.OptionAt(1);
         Func<int, int, int> combine = operation switch
         {
             "AND" => static (left, right) => left & right,
@@ -147,8 +147,11 @@ internal static class BitCommands
             "NOT" => static (_, right) => ~right,
             _ => throw new CommandException(Errors.Syntax),
         };
-        Call.Require(operation != "NOT" || call.Count == 4, "ERR BITOP NOT must be called with a single source key.");
-        byte[][] sources = [.. call.Command.Keys.Skip(1).Select(key => call.StringOf(key) ?? [])];
+        CommandContext.Require(
+            operation != "NOT" || context.Count == 4,
+            "ERR BITOP NOT must be called with a single source key."
+        );
+        byte[][] sources = [.. context.Command.Keys.Skip(1).Select(key => context.StringOf(key) ?? [])];
         byte[] result = new byte[sources.Max(static source => source.Length)];
         if (operation == "AND")
         {
@@ -157,7 +160,7 @@ internal static class BitCommands
 
         foreach (byte[] source in sources)
         {
-            call.Keys.CountWork(result.Length);
+            context.Keys.CountWork(result.Length);
             for (int i = 0; i < result.Length; i++)
             {
                 result[i] = (byte)combine(result[i], i < source.Length ? source[i] : 0);
@@ -166,52 +169,52 @@ internal static class BitCommands
 
         if (result.Length == 0)
         {
-            call.Keys.Delete(call.Key);
+            context.Keys.Delete(context.Key);
         }
         else
         {
-            StringCommands.Replace(call, call.Key, result);
+            StringCommands.Replace(context, context.Key, result);
         }
 
-        call.Reply.Integer(result.Length);
+        context.Reply.Integer(result.Length);
     }
 
     // BITFIELD key [GET type offset | SET type offset number | INCRBY type offset number | OVERFLOW WRAP|SAT|FAIL]...
-    private static void UseFields(Call call, bool mayWrite)
+    private static void UseFields(CommandContext context, bool mayWrite)
     {
-        List<FieldOperation> operations = ReadOperations(call);
+        List<FieldOperation> operations = ReadOperations(context);
         long writtenEnd = operations
             .Where(static operation => operation.Name != "GET")
             .Select(static operation => operation.Field.EndByte)
             .DefaultIfEmpty()
             .Max();
-        Call.Require(mayWrite || writtenEnd == 0, "ERR BITFIELD_RO only supports the GET subcommand");
-        byte[] former = call.StringOf(call.Key) ?? [];
-        byte[] value = writtenEnd == 0 ? former : StringCommands.CopyOf(call, former, writtenEnd);
-        call.Reply.Array(operations.Count);
+        CommandContext.Require(mayWrite || writtenEnd == 0, "ERR BITFIELD_RO only supports the GET subcommand");
+        byte[] former = context.StringOf(context.Key) ?? [];
+        byte[] value = writtenEnd == 0 ? former : StringCommands.CopyOf(context, former, writtenEnd);
+        context.Reply.Array(operations.Count);
         foreach (FieldOperation operation in operations)
         {
             if (operation.ApplyTo(value) is { } number)
             {
-                call.Reply.Integer(number);
+                context.Reply.Integer(number);
             }
             else
             {
-                call.Reply.Null();
+                context.Reply.Null();
             }
         }
 
-        UpdateIfChanged(call, former, value);
+        UpdateIfChanged(context, former, value);
     }
 
-    private static List<FieldOperation> ReadOperations(Call call)
+    private static List<FieldOperation> ReadOperations(CommandContext context)
     {
         var operations = new List<FieldOperation>();
         string overflow = "WRAP";
         int at = 2;
-        while (at < call.Count)
+        while (at < context.Count)
         {
-            string name = call.OptionAt(at);
+            string name = context.OptionAt(at);
             int arguments = name switch
             {
                 "OVERFLOW" => 1,
@@ -219,16 +222,16 @@ internal static class BitCommands
                 "SET" or "INCRBY" => 3,
                 _ => throw new CommandException(Errors.Syntax),
             };
-            Call.RequireSyntax(at + arguments < call.Count);
+            CommandContext.RequireSyntax(at + arguments < context.Count);
             if (name == "OVERFLOW")
             {
-                overflow = call.OptionAt(at + 1);
-                Call.Require(overflow is "WRAP" or "SAT" or "FAIL", "ERR Invalid OVERFLOW type specified");
+                overflow = context.OptionAt(at + 1);
+                CommandContext.Require(overflow is "WRAP" or "SAT" or "FAIL", "ERR Invalid OVERFLOW type specified");
             }
             else
             {
-                var field = Field.Parse(call[at + 1], call[at + 2]);
-                long number = name == "GET" ? 0 : call.IntegerAt(at + 3);
+                var field = Field.Parse(context[at + 1], context[at + 2]);
+                long number = name == "GET" ? 0 : context.IntegerAt(at + 3);
                 operations.Add(new FieldOperation(name, field, number, overflow));
             }
 
@@ -253,7 +256,7 @@ internal static class BitCommands
             bool isSigned = type is [(byte)'i', ..];
             long bits = 0;
             bool hasWidth = type is [(byte)'i' or (byte)'u', ..] && Numbers.TryParse(type.AsSpan(1), out bits);
-            Call.Require(
+            CommandContext.Require(
                 hasWidth && bits > 0 && bits <= (isSigned ? WordBits : WordBits - 1),
                 "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
             );

@@ -2,14 +2,14 @@ using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Commands;
 
-/// <summary>Says how a command waits if it finds nothing.</summary>
+/// <summary>Describes how a blocking command waits if it finds nothing.</summary>
 /// <param name="Timeout">The longest wait; zero for no limit.</param>
-/// <param name="Line">
-/// Waiters of one key with the same line compete for its elements, so only the first of them is woken. Null for a
+/// <param name="WaitQueue">
+/// The name of the key's wait queue. Its waiters compete for the same elements, so only the first is woken. Null for a
 /// command that takes nothing from other waiters.
 /// </param>
-/// <param name="HasReceipt">True if an attempt that takes elements writes one of the <see cref="UnackedPops"/>.</param>
-internal readonly record struct BlockSpec(TimeSpan Timeout, string? Line, bool HasReceipt = false)
+/// <param name="NeedsAck">True if an attempt that takes elements writes one of the <see cref="UnackedPops"/>.</param>
+internal readonly record struct BlockSpec(TimeSpan Timeout, string? WaitQueue, bool NeedsAck = false)
 {
     private const int MaxTimeoutDays = 49; // the limit of timers
 
@@ -42,23 +42,28 @@ internal readonly record struct BlockSpec(TimeSpan Timeout, string? Line, bool H
         return null;
     }
 
-    /// <summary>Returns the row of a command that takes elements, and has a timeout in seconds.</summary>
-    /// <param name="row">The row without the timeout.</param>
-    /// <param name="line">See <see cref="Line"/>.</param>
+    /// <summary>Returns the spec of a command that takes elements, and has a timeout in seconds.</summary>
+    /// <param name="spec">The spec without the timeout.</param>
+    /// <param name="waitQueue">See <see cref="WaitQueue"/>.</param>
     /// <param name="timeoutAt">The position of the timeout among the arguments.</param>
     /// <param name="isMove">See <see cref="IsMove"/>.</param>
-    public static CommandInfo WithTimeout(CommandInfo row, string line, Index timeoutAt, bool isMove = false) =>
-        row with
+    public static DataCommandSpec WithTimeout(
+        DataCommandSpec spec,
+        string waitQueue,
+        Index timeoutAt,
+        bool isMove = false
+    ) =>
+        spec with
         {
             BlocksWith = arguments =>
                 ReadSeconds(arguments[timeoutAt], out TimeSpan timeout) is null
-                    ? new BlockSpec(timeout, line, HasReceipt: !isMove) { IsMove = isMove }
+                    ? new BlockSpec(timeout, waitQueue, NeedsAck: !isMove) { IsMove = isMove }
                     : null,
-            Evaluate = call =>
+            Evaluate = context =>
             {
-                string? error = ReadSeconds(call.Arguments[timeoutAt], out _);
-                Call.Require(error is null, error!);
-                row.Evaluate!(call);
+                string? error = ReadSeconds(context.Arguments[timeoutAt], out _);
+                CommandContext.Require(error is null, error!);
+                spec.Evaluate!(context);
             },
         };
 }

@@ -10,7 +10,7 @@ internal static class Channels
     /// <summary>The maximum length of a channel, in bytes.</summary>
     public const int MaxChannelBytes = 1024;
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("publish", 3, CommandFlags.Publish, Publish, KeySpec.None),
         new("spublish", 3, CommandFlags.Publish, Publish, KeySpec.None),
@@ -39,8 +39,8 @@ internal static class Channels
     public static bool IsEvent(byte[] name) => Array.Exists(Events, known => Ascii.Equals(name, known));
 
     /// <summary>Returns the message of a PUBLISH or an SPUBLISH.</summary>
-    public static Message MessageOf(CommandRow row, byte[][] arguments) =>
-        new(Channel: arguments[1], Payload: arguments[2], IsSharded: row.Name == "spublish");
+    public static Message MessageOf(CommandSpec spec, byte[][] arguments) =>
+        new(Channel: arguments[1], Payload: arguments[2], IsSharded: spec.Name == "spublish");
 
     /// <summary>Returns the error if the arguments of a PUBLISH or an SPUBLISH are not allowed, or null.</summary>
     public static string? CheckMessage(string allowedPrefix, byte[][] arguments)
@@ -68,7 +68,7 @@ internal static class Channels
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
         if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)) && !IsEvent(name))
         {
-            return $"NOPERM this token is only for channels that begin with '{allowedPrefix}'";
+            return $"NOPERM this access token is only for channels that begin with '{allowedPrefix}'";
         }
 
         if (isPattern)
@@ -86,10 +86,10 @@ internal static class Channels
 
     // Runs inside a transaction or a script. The message leaves only after the commit, so the number of its receivers
     // is not known.
-    private static void Publish(Call call)
+    private static void Publish(CommandContext context)
     {
-        Call.RequireNoError(CheckMessage(call.Command.Scope?.AllowedPrefix ?? "", call.Arguments));
-        call.Keys.Publish(MessageOf(call.Info, call.Arguments));
-        call.Reply.Integer(0);
+        CommandContext.RequireNoError(CheckMessage(context.Command.Scope?.AllowedPrefix ?? "", context.Arguments));
+        context.Keys.Publish(MessageOf(context.Spec, context.Arguments));
+        context.Reply.Integer(0);
     }
 }

@@ -5,13 +5,13 @@ namespace Diststore.Redis.Commands;
 /// <summary>A command that a client has sent, or a script has called.</summary>
 /// <param name="Arguments">The name and the arguments.</param>
 /// <param name="Keys">The keys that the command names, as they are stored. Those of EXEC are the watched ones.</param>
-/// <param name="Flags">The flags in its row, and those that follow from its arguments or its parts.</param>
+/// <param name="Flags">The flags in its spec, and those that follow from its arguments or its parts.</param>
 /// <param name="Protocol">The version of RESP for the reply: 2 or 3.</param>
 /// <param name="Scope">The keys and channels that a script or a scan may use; null for other commands.</param>
 /// <param name="Parts">The commands between MULTI and this EXEC. A part has no parts of its own.</param>
 /// <param name="Versions">For EXEC, the version that each watched key must still have.</param>
 /// <param name="AttemptId">
-/// The unique id of an attempt of a blocking command; null if the command must not block.
+/// The unique id of this attempt (one evaluation of a blocking command); null if the command must not block.
 /// </param>
 /// <param name="HasWaited">True if an earlier attempt has found nothing.</param>
 [GenerateSerializer, Immutable, Alias("redis.command")]

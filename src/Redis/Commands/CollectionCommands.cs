@@ -8,43 +8,44 @@ namespace Diststore.Redis.Commands;
 /// <summary>The parts of commands that several types of collections share.</summary>
 internal static class CollectionCommands
 {
-    public const string NoKeyCount = "ERR numkeys should be greater than 0";
+    public const string InvalidKeyCount = "ERR numkeys should be greater than 0";
 
     /// <summary>Removes up to so many elements from a side, saves the collection, and writes them.</summary>
-    public delegate void Popper(Call call, Collection collection, Side side, long count);
+    public delegate void Popper(CommandContext context, Collection collection, Side side, long count);
 
-    /// <summary>Returns the row of LLEN, HLEN, SCARD, ZCARD or XLEN.</summary>
-    public static CommandInfo CountRow(string name) => new(name, 2, CommandFlags.HeaderOnly, Count);
+    /// <summary>Returns the spec of LLEN, HLEN, SCARD, ZCARD or XLEN.</summary>
+    public static DataCommandSpec LengthSpec(string name) => new(name, 2, CommandFlags.HeaderOnly, Count);
 
     /// <summary>Opens the first key, which is a hash or a set.</summary>
-    public static FieldTable OpenFields(Call call) => new(call.Open());
+    public static FieldTable OpenFields(CommandContext context) => new(context.Open());
 
     /// <summary>HEXISTS and SISMEMBER.</summary>
-    public static void HasField(Call call) => call.Reply.Integer(OpenFields(call).Contains(call[2]));
+    public static void HasField(CommandContext context) =>
+        context.Reply.Integer(OpenFields(context).Contains(context[2]));
 
     /// <summary>HDEL and SREM.</summary>
-    public static void RemoveFields(Call call)
+    public static void RemoveFields(CommandContext context)
     {
-        FieldTable fields = OpenFields(call);
-        call.ApplyToEach(first: 2, name => fields.Remove(name));
+        FieldTable fields = OpenFields(context);
+        context.ApplyToEach(first: 2, name => fields.Remove(name));
         fields.Save();
     }
 
     /// <summary>HRANDFIELD and SRANDMEMBER.</summary>
-    public static void DrawFields(Call call)
+    public static void SampleFields(CommandContext context)
     {
-        var draw = RandomDraw.Read(call, call.Info.ValueKind == ValueKind.Hash ? "WITHVALUES" : null);
-        FieldTable fields = OpenFields(call);
-        draw.Reply(call, fields.Count, Write);
+        var draw = RandomSample.Read(context, context.Spec.ValueKind == ValueKind.Hash ? "WITHVALUES" : null);
+        FieldTable fields = OpenFields(context);
+        draw.Reply(context, fields.Count, Write);
 
         void Write(long rank)
         {
             if (draw.HasValues)
             {
-                call.Reply.Pair();
+                context.Reply.Pair();
             }
 
-            WriteField(call.Reply, fields[rank], draw.HasValues);
+            WriteField(context.Reply, fields[rank], draw.HasValues);
         }
     }
 
@@ -59,83 +60,95 @@ internal static class CollectionCommands
     }
 
     /// <summary>Replaces the first key by a new collection, and replies with its length.</summary>
-    public static void Store(Call call, Collection result)
+    public static void Store(CommandContext context, Collection result)
     {
         result.Items.MarkChanged(); // an empty result deletes the key
         result.Save();
-        call.Reply.Integer(result.Items.Count);
+        context.Reply.Integer(result.Items.Count);
     }
 
     /// <summary>Converts an argument for which 0 means no limit. No command has time for more elements.</summary>
     public static int LimitOf(long argument) => argument == 0 ? int.MaxValue : int.CreateSaturating(argument);
 
     /// <summary>Reads the optional count of LPOP, SPOP, ZPOPMIN and their relatives.</summary>
-    public static long? ReadPopCount(Call call)
+    public static long? ReadPopCount(CommandContext context)
     {
-        Call.RequireSyntax(call.Count <= 3);
-        return call.Count == 3 ? call.IntegerAt(2, "ERR value is out of range, must be positive", min: 0) : null;
+        CommandContext.RequireSyntax(context.Count <= 3);
+        return context.Count == 3 ? context.IntegerAt(2, "ERR value is out of range, must be positive", min: 0) : null;
     }
 
     /// <summary>Pops from the first key that exists: <c>numkeys key... side [COUNT count]</c>.</summary>
-    /// <param name="call">The command. Its row says where the arguments begin.</param>
+    /// <param name="context">The command. Its spec says where the arguments begin.</param>
     /// <param name="leftName">The name of the left side.</param>
     /// <param name="rightName">The name of the right side.</param>
     /// <param name="pop">Writes the elements as an array.</param>
-    public static void PopManyFromFirst(Call call, string leftName, string rightName, Popper pop)
+    public static void PopManyFromFirst(CommandContext context, string leftName, string rightName, Popper pop)
     {
-        string[] keys = call.Command.Keys;
-        int keyCountAt = call.Info.Keys.CountAt;
-        Call.RequireSyntax(call.IntegerAt(keyCountAt, NoKeyCount, min: 1) == keys.Length);
+        string[] keys = context.Command.Keys;
+        int keyCountAt = context.Spec.Keys.CountAt;
+        CommandContext.RequireSyntax(context.IntegerAt(keyCountAt, InvalidKeyCount, min: 1) == keys.Length);
         int sideAt = keyCountAt + keys.Length + 1;
-        Side side = call.SideAt(sideAt, leftName, rightName);
+        Side side = context.SideAt(sideAt, leftName, rightName);
         long count = 1;
-        if (call.Count > sideAt + 1)
+        if (context.Count > sideAt + 1)
         {
-            Call.RequireSyntax(call.OptionAt(sideAt + 1) == "COUNT");
-            count = call.IntegerAt(sideAt + 2, "ERR count should be greater than 0", min: 1);
-            Call.RequireSyntax(call.Count == sideAt + 3);
+            CommandContext.RequireSyntax(context.OptionAt(sideAt + 1) == "COUNT");
+            count = context.IntegerAt(sideAt + 2, "ERR count should be greater than 0", min: 1);
+            CommandContext.RequireSyntax(context.Count == sideAt + 3);
         }
 
-        PopFromFirst(call, side, count, replyLength: 2, pop);
+        PopFromFirst(context, side, count, replyLength: 2, pop);
     }
 
-    /// <summary>Returns the row of BLPOP, BZPOPMIN or one of their relatives.</summary>
-    public static CommandInfo BlockingPopRow(string name, Side side, string line, Popper popOne)
+    /// <summary>Returns the spec of BLPOP, BZPOPMIN or one of their relatives.</summary>
+    public static DataCommandSpec BlockingPopSpec(string name, Side side, string waitQueue, Popper popOne)
     {
-        var row = new CommandInfo(name, -3, CommandFlags.Write | CommandFlags.Removes, Evaluate, KeySpec.AllButLast);
-        return BlockSpec.WithTimeout(row, line, timeoutAt: ^1);
+        var spec = new DataCommandSpec(
+            name,
+            -3,
+            CommandFlags.Write | CommandFlags.Removes,
+            Evaluate,
+            KeySpec.AllButLast
+        );
+        return BlockSpec.WithTimeout(spec, waitQueue, timeoutAt: ^1);
 
         // The reply has the key, the element, and its score if it has one.
-        void Evaluate(Call call) =>
-            PopFromFirst(call, side, count: 1, replyLength: call.Info.ValueKind == ValueKind.List ? 2 : 3, popOne);
+        void Evaluate(CommandContext context) =>
+            PopFromFirst(
+                context,
+                side,
+                count: 1,
+                replyLength: context.Spec.ValueKind == ValueKind.List ? 2 : 3,
+                popOne
+            );
     }
 
     /// <summary>Pops from the first key that exists, or blocks. The reply begins with the key.</summary>
-    public static void PopFromFirst(Call call, Side side, long count, int replyLength, Popper pop)
+    public static void PopFromFirst(CommandContext context, Side side, long count, int replyLength, Popper pop)
     {
-        string[] keys = call.Command.Keys;
+        string[] keys = context.Command.Keys;
         for (int i = 0; i < keys.Length; i++)
         {
-            if (!call.WaitsDespiteType(i) && call.Open(i) is { Items.Count: > 0 } collection)
+            if (!context.HasWrongTypeAfterWait(i) && context.Open(i) is { Items.Count: > 0 } collection)
             {
-                call.Reply.Array(replyLength);
-                call.Reply.Bulk(call[call.Info.Keys.PositionOf(i)]);
-                pop(call, collection, side, UnackedPops.Add(call, keys[i], collection, side, count));
+                context.Reply.Array(replyLength);
+                context.Reply.Bulk(context[context.Spec.Keys.PositionOf(i)]);
+                pop(context, collection, side, UnackedPops.Add(context, keys[i], collection, side, count));
                 return;
             }
         }
 
-        if (!call.TryBlock())
+        if (!context.TryBlock())
         {
-            call.Reply.NullArray();
+            context.Reply.NullArray();
         }
     }
 
     /// <summary>HSCAN, SSCAN and ZSCAN. As in Redis, the pattern filters a page after it was read.</summary>
-    public static void Scan(Call call)
+    public static void Scan(CommandContext context)
     {
-        long cursor = ScanOptions.ReadCursor(call[2]);
-        Collection collection = call.Open();
+        long cursor = ScanOptions.ReadCursor(context[2]);
+        Collection collection = context.Open();
         ValueKind kind = collection.Kind;
         List<Field> fields = [];
         long next = 0;
@@ -144,26 +157,29 @@ internal static class CollectionCommands
         // Redis ignores the options if the key does not exist.
         if (collection.Items.Count > 0)
         {
-            var options = ScanOptions.Read(call.Arguments, cursorAt: 2, allowsNoValues: kind == ValueKind.Hash);
+            var options = ScanOptions.Read(context.Arguments, cursorAt: 2, allowsNoValues: kind == ValueKind.Hash);
             hasValues = kind != ValueKind.Set && !options.OmitsValues;
             fields =
                 kind == ValueKind.SortedSet
                     ? new SortedSet(collection).Scan(cursor, options.Count, out next).ConvertAll(FieldOf)
                     : new FieldTable(collection).Scan(cursor, options.Count, out next);
-            fields.RemoveAll(field => !Glob.Matches(options.Pattern, field.Name.Span, call.Keys));
+            fields.RemoveAll(field => !Glob.Matches(options.Pattern, field.Name.Span, context.Keys));
         }
 
-        call.Reply.Array(2);
-        call.Reply.Bulk(Numbers.Format(next));
-        call.Reply.Array(hasValues ? 2 * fields.Count : fields.Count);
-        fields.ForEach(field => WriteField(call.Reply, field, hasValues));
+        context.Reply.Array(2);
+        context.Reply.Bulk(Numbers.Format(next));
+        context.Reply.Array(hasValues ? 2 * fields.Count : fields.Count);
+        fields.ForEach(field => WriteField(context.Reply, field, hasValues));
     }
 
-    private static void Count(Call call)
+    private static void Count(CommandContext context)
     {
-        ValueFormat? format = call.FindKey()?.Format;
-        Call.Require(format is null || CollectionValues.KindOf(format) == call.Info.ValueKind, Errors.WrongType);
-        call.Reply.Integer(format?.Length ?? 0);
+        ValueFormat? format = context.FindKey()?.Format;
+        CommandContext.Require(
+            format is null || CollectionValues.KindOf(format) == context.Spec.ValueKind,
+            Errors.WrongType
+        );
+        context.Reply.Integer(format?.Length ?? 0);
     }
 
     // A scan returns scores as strings, also in RESP3.

@@ -10,50 +10,50 @@ internal static class CommonSubsequence
     // The product of both lengths. The table then has 8 MiB, and takes about 10 ms.
     private const int MaxCells = 1 << 22;
 
-    public static void Evaluate(Call call)
+    public static void Evaluate(CommandContext context)
     {
-        const string NoString = "ERR The specified keys must contain string values";
-        byte[] first = call.StringOf(call.Key, NoString) ?? [];
-        byte[] second = call.StringOf(call.SecondKey, NoString) ?? [];
+        const string NotAString = "ERR The specified keys must contain string values";
+        byte[] first = context.StringOf(context.Key, NotAString) ?? [];
+        byte[] second = context.StringOf(context.SecondKey, NotAString) ?? [];
         var options = new HashSet<string>();
         long minLength = 0;
-        for (int i = 3; i < call.Count; i++)
+        for (int i = 3; i < context.Count; i++)
         {
-            string option = call.OptionAt(i);
-            Call.RequireSyntax(option is "LEN" or "IDX" or "WITHMATCHLEN" or "MINMATCHLEN");
+            string option = context.OptionAt(i);
+            CommandContext.RequireSyntax(option is "LEN" or "IDX" or "WITHMATCHLEN" or "MINMATCHLEN");
             options.Add(option);
             if (option == "MINMATCHLEN")
             {
                 i++;
-                minLength = call.IntegerAt(i);
+                minLength = context.IntegerAt(i);
             }
         }
 
-        Call.Require(
+        CommandContext.Require(
             !options.Contains("LEN") || !options.Contains("IDX"),
             "ERR If you want both the length and indexes, please just use IDX."
         );
-        call.Keys.CountWork(4L * first.Length * second.Length);
+        context.Keys.CountWork(4L * first.Length * second.Length);
         List<Match> matches = FindMatches(first, second);
         int length = matches.Sum(static match => match.Length);
         if (options.Contains("LEN"))
         {
-            call.Reply.Integer(length);
+            context.Reply.Integer(length);
         }
         else if (options.Contains("IDX"))
         {
             matches.RemoveAll(match => match.Length < minLength);
-            call.Reply.Map(2);
-            call.Reply.Bulk("matches");
-            call.Reply.Array(matches.Count);
-            matches.ForEach(match => match.WriteTo(call.Reply, options.Contains("WITHMATCHLEN")));
-            call.Reply.Bulk("len");
-            call.Reply.Integer(length);
+            context.Reply.Map(2);
+            context.Reply.Bulk("matches");
+            context.Reply.Array(matches.Count);
+            matches.ForEach(match => match.WriteTo(context.Reply, options.Contains("WITHMATCHLEN")));
+            context.Reply.Bulk("len");
+            context.Reply.Integer(length);
         }
         else
         {
             matches.Reverse();
-            call.Reply.Bulk(matches.SelectMany(match => first[match.First..(match.First + match.Length)]).ToArray());
+            context.Reply.Bulk(matches.SelectMany(match => first[match.First..(match.First + match.Length)]).ToArray());
         }
     }
 

@@ -12,21 +12,20 @@ namespace Diststore.Redis.Commands;
 /// Maps the keys of the databases 0 to 15 to stored keys, and back. A key of database 0 is stored as it is, so that
 /// HTTP clients share it; one of database N as <c>redis/N/KEY</c>. Other keys are percent-encoded below
 /// <c>redis/N/%/</c>: those that are no valid keys of the store, and those with a reserved beginning. So no database
-/// can name a key of another one, and a token for <c>redis/N/</c> owns all of database N.
+/// can name a key of another one, and an access token for <c>redis/N/</c> owns all of database N.
 /// </summary>
 internal static class Databases
 {
-    /// <summary>The number of databases.</summary>
-    public const int Count = KeyGroups.Count;
+    public const int Count = DatabasePrefixes.Count;
 
     /// <summary>The prefix of all stored keys that differ from the client's.</summary>
-    public const string Reserved = KeyGroups.Reserved;
+    public const string Reserved = DatabasePrefixes.Reserved;
 
     private const string Encoded = "%/";
     private const string AfterOtherDatabases = Reserved + ":"; // the colon follows the digits
 
     /// <summary>Returns the prefix of the keys that are not encoded.</summary>
-    public static string PrefixOf(int database) => KeyGroups.PrefixOf(database);
+    public static string PrefixOf(int database) => DatabasePrefixes.PrefixOf(database);
 
     /// <summary>Returns the prefix of the encoded keys.</summary>
     public static string BinaryPrefixOf(int database) => $"{Reserved}{database}/{Encoded}";
@@ -40,7 +39,7 @@ internal static class Databases
     /// 0, so its scan jumps behind them.
     /// </summary>
     public static string? SkipOthers(int? database, string? lastKey) =>
-        database == 0 && lastKey is not null && KeyGroups.Of(lastKey) > 0 ? AfterOtherDatabases : lastKey;
+        database == 0 && lastKey is not null && DatabasePrefixes.Of(lastKey) > 0 ? AfterOtherDatabases : lastKey;
 
     /// <summary>Reads the number of a database. Returns the error, or null.</summary>
     public static string? Parse(byte[] argument, out int database)
@@ -49,10 +48,10 @@ internal static class Databases
         database = (int)number;
         if (!isNumber)
         {
-            return Errors.NoInteger;
+            return Errors.NotAnInteger;
         }
 
-        return number is < 0 or >= Count ? Errors.NoDatabase : null;
+        return number is < 0 or >= Count ? Errors.DatabaseOutOfRange : null;
     }
 
     /// <summary>
@@ -122,7 +121,7 @@ internal static class Databases
             return Encoding.UTF8.GetBytes(stored);
         }
 
-        int database = KeyGroups.Of(stored);
+        int database = DatabasePrefixes.Of(stored);
         return database < 0 ? null : FromStored(database, stored);
     }
 }

@@ -7,26 +7,26 @@ namespace Diststore.Redis.Commands;
 /// <summary>XGROUP and XACK.</summary>
 internal static class GroupCommands
 {
-    public static readonly CommandInfo[] Subcommands =
+    public static readonly DataCommandSpec[] Subcommands =
     [
-        new("create", -5, Write, static call => SetPosition(call, isNew: true)),
-        new("setid", -5, Write, static call => SetPosition(call, isNew: false)),
+        new("create", -5, Write, static context => SetPosition(context, isNew: true)),
+        new("setid", -5, Write, static context => SetPosition(context, isNew: false)),
         new("destroy", 4, Write, Destroy),
         new("createconsumer", 5, Write, CreateConsumer),
         new("delconsumer", 5, Write, RemoveConsumer),
     ];
 
-    public static void Acknowledge(Call call)
+    public static void Acknowledge(CommandContext context)
     {
-        ConsumerGroup? group = call.OpenStream().FindGroup(call[2]);
-        call.ApplyToEach(first: 3, id => group?.Acknowledge(StreamArguments.ReadId(id).ToBytes()) == true);
+        ConsumerGroup? group = context.OpenStream().FindGroup(context[2]);
+        context.ApplyToEach(first: 3, id => group?.Acknowledge(StreamArguments.ReadId(id).ToBytes()) == true);
         group?.Save();
     }
 
-    private static EntryStream Open(Call call, bool mayCreate = false)
+    private static EntryStream Open(CommandContext context, bool mayCreate = false)
     {
-        EntryStream stream = call.OpenStream();
-        Call.Require(
+        EntryStream stream = context.OpenStream();
+        CommandContext.Require(
             stream.Exists || mayCreate,
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the "
                 + "MKSTREAM option to create an empty stream automatically."
@@ -34,63 +34,66 @@ internal static class GroupCommands
         return stream;
     }
 
-    private static void SetPosition(Call call, bool isNew)
+    private static void SetPosition(CommandContext context, bool isNew)
     {
         bool mayCreate = false;
-        long readCount = StreamRow.Unknown;
-        for (int i = 5; i < call.Count; i++)
+        long readCount = StreamRecord.Unknown;
+        for (int i = 5; i < context.Count; i++)
         {
-            if (isNew && call.OptionAt(i) == "MKSTREAM")
+            if (isNew && context.OptionAt(i) == "MKSTREAM")
             {
                 mayCreate = true;
                 continue;
             }
 
-            Call.Require(call.OptionAt(i) == "ENTRIESREAD", Errors.UnknownSubcommand(call.Arguments));
+            CommandContext.Require(context.OptionAt(i) == "ENTRIESREAD", Errors.UnknownSubcommand(context.Arguments));
             i++;
-            readCount = call.IntegerAt(i);
-            Call.Require(readCount >= StreamRow.Unknown, "ERR value for ENTRIESREAD must be positive or -1");
+            readCount = context.IntegerAt(i);
+            CommandContext.Require(
+                readCount >= StreamRecord.Unknown,
+                "ERR value for ENTRIESREAD must be positive or -1"
+            );
         }
 
-        EntryStream stream = Open(call, mayCreate);
-        ReadOnlyMemory<byte> name = isNew ? call[3] : call.GroupOf(stream).Name;
-        UInt128 id = call.OptionAt(4) switch
+        EntryStream stream = Open(context, mayCreate);
+        ReadOnlyMemory<byte> name = isNew ? context[3] : context.GroupOf(stream).Name;
+        UInt128 id = context.OptionAt(4) switch
         {
             "$" => stream.LastId,
-            "-" or "+" when !isNew => call.StartAt(4),
-            _ => call.IdAt(4),
+            "-" or "+" when !isNew => context.StartAt(4),
+            _ => context.IdAt(4),
         };
-        Call.Require(!isNew || !stream.Groups.Has(name), "BUSYGROUP Consumer Group name already exists");
+        CommandContext.Require(!isNew || !stream.Groups.Has(name), "BUSYGROUP Consumer Group name already exists");
         stream.Create();
-        stream.Groups.Set(new StreamRow(name, [id.ToBytes()], readCount));
+        stream.Groups.Set(new StreamRecord(name, [id.ToBytes()], readCount));
         stream.Save();
-        call.Reply.Ok();
+        context.Reply.Ok();
     }
 
-    private static void Destroy(Call call)
+    private static void Destroy(CommandContext context)
     {
-        ConsumerGroup? group = Open(call).FindGroup(call[3]);
+        ConsumerGroup? group = Open(context).FindGroup(context[3]);
         group?.Destroy();
-        call.Reply.Integer(group is not null);
+        context.Reply.Integer(group is not null);
     }
 
-    private static void CreateConsumer(Call call)
+    private static void CreateConsumer(CommandContext context)
     {
-        ConsumerGroup group = call.GroupOf(Open(call));
-        bool isNew = !group.Consumers.Has(call[4]);
+        ConsumerGroup group = context.GroupOf(Open(context));
+        bool isNew = !group.Consumers.Has(context[4]);
         if (isNew)
         {
-            group.NoteAttempt(call[4], call.Now);
+            group.TouchConsumer(context[4], context.Now);
             group.Save();
         }
 
-        call.Reply.Integer(isNew);
+        context.Reply.Integer(isNew);
     }
 
-    private static void RemoveConsumer(Call call)
+    private static void RemoveConsumer(CommandContext context)
     {
-        ConsumerGroup group = call.GroupOf(Open(call));
-        call.Reply.Integer(group.RemoveConsumer(call[4]));
+        ConsumerGroup group = context.GroupOf(Open(context));
+        context.Reply.Integer(group.RemoveConsumer(context[4]));
         group.Save();
     }
 }

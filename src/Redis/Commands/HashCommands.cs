@@ -10,125 +10,128 @@ namespace Diststore.Redis.Commands;
 /// <summary>The commands for hashes. A hash is a <see cref="FieldTable"/>.</summary>
 internal static class HashCommands
 {
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
-        new("hset", -4, Write | Grows, static call => call.Reply.Integer(SetFields(call))),
+        new("hset", -4, Write | Grows, static context => context.Reply.Integer(SetFields(context))),
         new("hmset", -4, Write | Grows, SetAndConfirm),
         new("hsetnx", 4, Write | Grows, SetIfAbsent),
         new("hincrby", 4, Write | Grows, Increment),
         new("hincrbyfloat", 4, Write | Grows, IncrementFloat),
         new("hdel", -3, Write | Removes, RemoveFields),
-        new("hget", 3, Read, static call => WriteValue(call, OpenFields(call), call[2])),
+        new("hget", 3, Read, static context => WriteValue(context, OpenFields(context), context[2])),
         new("hmget", -3, Read, GetMany),
         new("hexists", 3, Read, HasField),
         new("hstrlen", 3, Read, GetLength),
-        CountRow("hlen"),
+        LengthSpec("hlen"),
         new("hgetall", 2, Read, GetAll),
-        new("hkeys", 2, Read, static call => GetEach(call, static field => field.Name)),
-        new("hvals", 2, Read, static call => GetEach(call, static field => field.Value)),
-        new("hrandfield", -2, Read, DrawFields),
+        new("hkeys", 2, Read, static context => GetEach(context, static field => field.Name)),
+        new("hvals", 2, Read, static context => GetEach(context, static field => field.Value)),
+        new("hrandfield", -2, Read, SampleFields),
         new("hscan", -3, Read, Scan),
     ];
 
     // Returns the number of new fields. As in Redis, the same value again counts as a change for WATCH.
-    private static long SetFields(Call call)
+    private static long SetFields(CommandContext context)
     {
-        call.RequireArity(call.Count % 2 == 0);
-        FieldTable fields = OpenFields(call);
+        context.RequireArity(context.Count % 2 == 0);
+        FieldTable fields = OpenFields(context);
         long countBefore = fields.Count;
-        for (int i = 2; i < call.Count; i += 2)
+        for (int i = 2; i < context.Count; i += 2)
         {
-            fields.Set(call[i], call[i + 1]);
+            fields.Set(context[i], context[i + 1]);
         }
 
         fields.Save();
         return fields.Count - countBefore;
     }
 
-    private static void SetAndConfirm(Call call)
+    private static void SetAndConfirm(CommandContext context)
     {
-        SetFields(call);
-        call.Reply.Ok();
+        SetFields(context);
+        context.Reply.Ok();
     }
 
-    private static void SetIfAbsent(Call call)
+    private static void SetIfAbsent(CommandContext context)
     {
-        FieldTable fields = OpenFields(call);
-        call.Reply.Integer(fields.TryAdd(call[2], call[3]));
+        FieldTable fields = OpenFields(context);
+        context.Reply.Integer(fields.TryAdd(context[2], context[3]));
         fields.Save();
     }
 
-    private static void Increment(Call call)
+    private static void Increment(CommandContext context)
     {
-        long step = call.IntegerAt(3);
-        FieldTable fields = OpenFields(call);
-        Call.Require(Numbers.TryParse(NumberOf(fields, call[2]), out long number), "ERR hash value is not an integer");
-        Call.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
-        fields.Set(call[2], Encoding.ASCII.GetBytes(sum.ToString(CultureInfo.InvariantCulture)));
+        long step = context.IntegerAt(3);
+        FieldTable fields = OpenFields(context);
+        CommandContext.Require(
+            Numbers.TryParse(NumberOf(fields, context[2]), out long number),
+            "ERR hash value is not an integer"
+        );
+        CommandContext.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
+        fields.Set(context[2], Encoding.ASCII.GetBytes(sum.ToString(CultureInfo.InvariantCulture)));
         fields.Save();
-        call.Reply.Integer(sum);
+        context.Reply.Integer(sum);
     }
 
-    private static void IncrementFloat(Call call)
+    private static void IncrementFloat(CommandContext context)
     {
-        Call.Require(double.IsFinite(call.FloatAt(3)), "ERR value is NaN or Infinity");
-        FieldTable fields = OpenFields(call);
-        ReadOnlySpan<byte> number = NumberOf(fields, call[2]);
-        Call.Require(Numbers.ParseFloat(number) is not null, "ERR hash value is not a float");
-        Call.RequireNoError(Numbers.AddOrGetError(number, call[3], out byte[] sum));
-        fields.Set(call[2], sum);
+        CommandContext.Require(double.IsFinite(context.FloatAt(3)), "ERR value is NaN or Infinity");
+        FieldTable fields = OpenFields(context);
+        ReadOnlySpan<byte> number = NumberOf(fields, context[2]);
+        CommandContext.Require(Numbers.ParseFloat(number) is not null, "ERR hash value is not a float");
+        CommandContext.RequireNoError(Numbers.AddOrGetError(number, context[3], out byte[] sum));
+        fields.Set(context[2], sum);
         fields.Save();
-        call.Reply.Bulk(sum);
+        context.Reply.Bulk(sum);
     }
 
     private static ReadOnlySpan<byte> NumberOf(FieldTable fields, byte[] name) =>
         fields.TryGet(name, out ReadOnlyMemory<byte> value) ? value.Span : "0"u8;
 
-    private static void GetMany(Call call)
+    private static void GetMany(CommandContext context)
     {
-        FieldTable fields = OpenFields(call);
-        call.Reply.Array(call.Count - 2);
-        for (int i = 2; i < call.Count; i++)
+        FieldTable fields = OpenFields(context);
+        context.Reply.Array(context.Count - 2);
+        for (int i = 2; i < context.Count; i++)
         {
-            WriteValue(call, fields, call[i]);
+            WriteValue(context, fields, context[i]);
         }
     }
 
-    private static void WriteValue(Call call, FieldTable fields, byte[] name)
+    private static void WriteValue(CommandContext context, FieldTable fields, byte[] name)
     {
         if (fields.TryGet(name, out ReadOnlyMemory<byte> value))
         {
-            call.Reply.Bulk(value.Span);
+            context.Reply.Bulk(value.Span);
         }
         else
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
     }
 
-    private static void GetLength(Call call)
+    private static void GetLength(CommandContext context)
     {
-        OpenFields(call).TryGet(call[2], out ReadOnlyMemory<byte> value);
-        call.Reply.Integer(value.Length);
+        OpenFields(context).TryGet(context[2], out ReadOnlyMemory<byte> value);
+        context.Reply.Integer(value.Length);
     }
 
-    private static void GetAll(Call call)
+    private static void GetAll(CommandContext context)
     {
-        FieldTable fields = OpenFields(call);
-        call.Reply.Map(fields.Count);
+        FieldTable fields = OpenFields(context);
+        context.Reply.Map(fields.Count);
         foreach (Field field in fields.All())
         {
-            WriteField(call.Reply, field, hasValue: true);
+            WriteField(context.Reply, field, hasValue: true);
         }
     }
 
-    private static void GetEach(Call call, Func<Field, ReadOnlyMemory<byte>> partOf)
+    private static void GetEach(CommandContext context, Func<Field, ReadOnlyMemory<byte>> partOf)
     {
-        FieldTable fields = OpenFields(call);
-        call.Reply.Array(fields.Count);
+        FieldTable fields = OpenFields(context);
+        context.Reply.Array(fields.Count);
         foreach (Field field in fields.All())
         {
-            call.Reply.Bulk(partOf(field).Span);
+            context.Reply.Bulk(partOf(field).Span);
         }
     }
 }

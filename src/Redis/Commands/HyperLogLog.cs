@@ -58,7 +58,7 @@ internal sealed class HyperLogLog
         }
 
         bool isDense = hasHeader && value[EncodingAt] == Dense && value.Length == DenseBytes;
-        Call.Require(isDense, "WRONGTYPE Key is not a valid HyperLogLog string value.");
+        CommandContext.Require(isDense, "WRONGTYPE Key is not a valid HyperLogLog string value.");
         int index = 0;
         for (int at = HeaderBytes; at < DenseBytes; at += 3)
         {
@@ -176,7 +176,7 @@ internal sealed class HyperLogLog
             if (code >= ValueFlag)
             {
                 int end = index + (code % MaxValueRun) + 1;
-                Call.Require(end <= RegisterCount, Corrupted);
+                CommandContext.Require(end <= RegisterCount, Corrupted);
                 for (; index < end; index++)
                 {
                     Raise(index, ((code - ValueFlag) / MaxValueRun) + 1);
@@ -185,7 +185,7 @@ internal sealed class HyperLogLog
             else if (code >= LongZerosFlag)
             {
                 at++;
-                Call.Require(at < runs.Length, Corrupted);
+                CommandContext.Require(at < runs.Length, Corrupted);
                 index += ((code - LongZerosFlag) << 8) + runs[at] + 1;
             }
             else
@@ -193,10 +193,10 @@ internal sealed class HyperLogLog
                 index += code + 1;
             }
 
-            Call.Require(index <= RegisterCount, Corrupted);
+            CommandContext.Require(index <= RegisterCount, Corrupted);
         }
 
-        Call.Require(index == RegisterCount, Corrupted);
+        CommandContext.Require(index == RegisterCount, Corrupted);
     }
 
     // Returns null if the registers need the dense encoding.

@@ -5,50 +5,50 @@ namespace Diststore.Redis.Commands;
 /// <summary>The commands that count distinct elements with a <see cref="HyperLogLog"/>, which is a string.</summary>
 internal static class HyperLogLogCommands
 {
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("pfadd", -2, Write | ReadsValues | Slow | Grows, Add),
         new(
             "pfcount",
             -2,
             ReadsValues | Slow,
-            static call => call.Reply.Integer(UnionOf(call).Estimate()),
+            static context => context.Reply.Integer(UnionOf(context).Estimate()),
             KeySpec.All
         ),
         new("pfmerge", -2, Write | ReadsValues | Slow | Grows, Merge, KeySpec.All),
     ];
 
-    private static void Add(Call call)
+    private static void Add(CommandContext context)
     {
-        HyperLogLog counter = UnionOf(call);
-        bool isChanged = call.FindKey() is null;
-        for (int i = 2; i < call.Count; i++)
+        HyperLogLog counter = UnionOf(context);
+        bool isChanged = context.FindKey() is null;
+        for (int i = 2; i < context.Count; i++)
         {
-            isChanged |= counter.Add(call[i]);
+            isChanged |= counter.Add(context[i]);
         }
 
         if (isChanged)
         {
-            StringCommands.Update(call, counter.ToValue());
+            StringCommands.Update(context, counter.ToValue());
         }
 
-        call.Reply.Integer(isChanged);
+        context.Reply.Integer(isChanged);
     }
 
     // The target is one of the sources.
-    private static void Merge(Call call)
+    private static void Merge(CommandContext context)
     {
-        StringCommands.Update(call, UnionOf(call).ToValue());
-        call.Reply.Ok();
+        StringCommands.Update(context, UnionOf(context).ToValue());
+        context.Reply.Ok();
     }
 
-    private static HyperLogLog UnionOf(Call call)
+    private static HyperLogLog UnionOf(CommandContext context)
     {
         var union = new HyperLogLog();
-        foreach (string key in call.Command.Keys)
+        foreach (string key in context.Command.Keys)
         {
-            call.Keys.CountWork(4 * HyperLogLog.RegisterCount);
-            if (call.StringOf(key) is { } value)
+            context.Keys.CountWork(4 * HyperLogLog.RegisterCount);
+            if (context.StringOf(key) is { } value)
             {
                 union.Merge(value);
             }

@@ -8,7 +8,7 @@ namespace Diststore.Redis.Commands;
 
 /// <summary>
 /// The commands for keys of any type, and for their expiry. Only COPY and MEMORY need the pages of a paged key. The
-/// others work on its root.
+/// others work on its tree reference.
 /// </summary>
 internal static class KeyCommands
 {
@@ -16,14 +16,14 @@ internal static class KeyCommands
     private const string SameKey = "ERR source and destination objects are the same";
     private const int DefaultSamples = 5;
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("exists", -2, Read, CountExisting, KeySpec.All),
         new("touch", -2, Read, CountExisting, KeySpec.All),
         new("type", 2, Read, TypeOf),
         .. "encoding refcount idletime freq"
             .Split(' ')
-            .Select(static name => new CommandInfo($"object|{name}", 3, Read, DescribeObject, KeySpec.Second)),
+            .Select(static name => new DataCommandSpec($"object|{name}", 3, Read, DescribeObject, KeySpec.Second)),
         new("memory|usage", -3, Pages, MeasureUsage, KeySpec.Second),
         // The result of the pipeline has the version of each key that was read.
         new("watch", -2, ReadAtPrimary, Watch, KeySpec.All),
@@ -36,74 +36,78 @@ internal static class KeyCommands
             SecondKeyDatabase = static arguments => DatabaseOrNull(arguments[2]),
         },
         new("copy", -3, Write | Pages | Grows, Copy, KeySpec.Two) { SecondKeyDatabase = DatabaseOfCopy },
-        new("expire", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.Seconds)),
-        new("pexpire", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.Milliseconds)),
-        new("expireat", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.UnixSeconds)),
-        new("pexpireat", -3, Write | ReadsValues, static call => Expire(call, TimeUnit.UnixMilliseconds)),
-        new("persist", 2, Write | ReadsValues, static call => call.Reply.Integer(Persist(call))),
-        new("ttl", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.Seconds)),
-        new("pttl", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.Milliseconds)),
-        new("expiretime", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.UnixSeconds)),
-        new("pexpiretime", 2, ReadAtPrimary, static call => GetExpiry(call, TimeUnit.UnixMilliseconds)),
+        new("expire", -3, Write | ReadsValues, static context => Expire(context, TimeUnit.Seconds)),
+        new("pexpire", -3, Write | ReadsValues, static context => Expire(context, TimeUnit.Milliseconds)),
+        new("expireat", -3, Write | ReadsValues, static context => Expire(context, TimeUnit.UnixSeconds)),
+        new("pexpireat", -3, Write | ReadsValues, static context => Expire(context, TimeUnit.UnixMilliseconds)),
+        new("persist", 2, Write | ReadsValues, static context => context.Reply.Integer(Persist(context))),
+        new("ttl", 2, ReadAtPrimary, static context => GetExpiry(context, TimeUnit.Seconds)),
+        new("pttl", 2, ReadAtPrimary, static context => GetExpiry(context, TimeUnit.Milliseconds)),
+        new("expiretime", 2, ReadAtPrimary, static context => GetExpiry(context, TimeUnit.UnixSeconds)),
+        new("pexpiretime", 2, ReadAtPrimary, static context => GetExpiry(context, TimeUnit.UnixMilliseconds)),
     ];
 
     /// <summary>Changes the expiry of the first key, which exists. Deletes the key if that time has passed.</summary>
-    public static void SetExpiry(Call call, DateTimeOffset? expiresAt)
+    public static void SetExpiry(CommandContext context, DateTimeOffset? expiresAt)
     {
-        if (expiresAt <= call.Keys.Now)
+        if (expiresAt <= context.Keys.Now)
         {
-            call.Keys.Delete(call.Key);
+            context.Keys.Delete(context.Key);
             return;
         }
 
-        call.Keys.Put(call.Key, call.Keys.ValueOf(call.Key)!, call.FindKey()!.Format, expiresAt);
+        context.Keys.Put(context.Key, context.Keys.ValueOf(context.Key)!, context.FindKey()!.Format, expiresAt);
     }
 
     /// <summary>Removes the expiry of the first key. Returns whether it had one.</summary>
-    public static bool Persist(Call call)
+    public static bool Persist(CommandContext context)
     {
-        bool expires = call.FindKey()?.ExpiresAt is not null;
+        bool expires = context.FindKey()?.ExpiresAt is not null;
         if (expires)
         {
-            SetExpiry(call, expiresAt: null);
+            SetExpiry(context, expiresAt: null);
         }
 
         return expires;
     }
 
-    private static void CountExisting(Call call) =>
-        call.Reply.Integer(call.Command.Keys.Count(key => call.Keys.Find(key) is not null));
+    private static void CountExisting(CommandContext context) =>
+        context.Reply.Integer(context.Command.Keys.Count(key => context.Keys.Find(key) is not null));
 
-    private static void Watch(Call call)
+    private static void Watch(CommandContext context)
     {
-        Array.ForEach(call.Command.Keys, key => call.Keys.Find(key));
-        call.Reply.Ok();
+        Array.ForEach(context.Command.Keys, key => context.Keys.Find(key));
+        context.Reply.Ok();
     }
 
-    private static void Delete(Call call) => call.Reply.Integer(call.Command.Keys.Count(call.Keys.Delete));
+    private static void Delete(CommandContext context) =>
+        context.Reply.Integer(context.Command.Keys.Count(context.Keys.Delete));
 
-    private static void TypeOf(Call call)
+    private static void TypeOf(CommandContext context)
     {
-        EntryHead? head = call.FindKey();
-        call.Reply.Status(head is null ? "none" : CollectionValues.NameOf(CollectionValues.KindOf(head.Format)));
+        EntryHeader? header = context.FindKey();
+        context.Reply.Status(header is null ? "none" : CollectionValues.NameOf(CollectionValues.KindOf(header.Format)));
     }
 
-    private static void DescribeObject(Call call)
+    private static void DescribeObject(CommandContext context)
     {
-        string subcommand = call.OptionAt(1);
+        string subcommand = context.OptionAt(1);
 
-        if (call.FindKey() is not { } head)
+        if (context.FindKey() is not { } header)
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
         else if (subcommand == "REFCOUNT")
         {
-            call.Reply.Integer(1);
+            context.Reply.Integer(1);
         }
         else
         {
-            Call.Require(subcommand == "ENCODING", "ERR the time and the frequency of accesses are not tracked");
-            call.Reply.Bulk(EncodingOf(head.Format));
+            CommandContext.Require(
+                subcommand == "ENCODING",
+                "ERR the time and the frequency of accesses are not tracked"
+            );
+            context.Reply.Bulk(EncodingOf(header.Format));
         }
     }
 
@@ -120,140 +124,142 @@ internal static class KeyCommands
         };
 
     // MEMORY USAGE key [SAMPLES count]
-    private static void MeasureUsage(Call call)
+    private static void MeasureUsage(CommandContext context)
     {
-        Call.RequireSyntax(call.Count == 3 || (call.Count == 5 && call.OptionAt(3) == "SAMPLES"));
-        long samples = call.Count == 3 ? DefaultSamples : call.IntegerAt(4, min: 0);
-        if (call.FindKey() is not { } head)
+        CommandContext.RequireSyntax(context.Count == 3 || (context.Count == 5 && context.OptionAt(3) == "SAMPLES"));
+        long samples = context.Count == 3 ? DefaultSamples : context.IntegerAt(4, min: 0);
+        if (context.FindKey() is not { } header)
         {
-            call.Reply.Null();
+            context.Reply.Null();
             return;
         }
 
-        long bytes = Encoding.UTF8.GetByteCount(call.Key) + head.ValueBytes;
-        if (head.Format.Tree is not null)
+        long bytes = Encoding.UTF8.GetByteCount(context.Key) + header.ValueBytes;
+        if (header.Format.Tree is not null)
         {
-            bytes += call.Open(call.Key, CollectionValues.KindOf(head.Format)).MeasureBytes(samples);
+            bytes += context.Open(context.Key, CollectionValues.KindOf(header.Format)).MeasureBytes(samples);
         }
 
-        call.Reply.Integer(bytes);
+        context.Reply.Integer(bytes);
     }
 
-    private static void Rename(Call call)
+    private static void Rename(CommandContext context)
     {
-        Call.Require(call.FindKey() is not null, "ERR no such key");
-        TryMove(call, replaces: true);
-        call.Reply.Ok();
+        CommandContext.Require(context.FindKey() is not null, "ERR no such key");
+        TryMove(context, replaces: true);
+        context.Reply.Ok();
     }
 
-    private static void RenameIfAbsent(Call call)
+    private static void RenameIfAbsent(CommandContext context)
     {
-        Call.Require(call.FindKey() is not null, "ERR no such key");
-        call.Reply.Integer(TryMove(call, replaces: false));
+        CommandContext.Require(context.FindKey() is not null, "ERR no such key");
+        context.Reply.Integer(TryMove(context, replaces: false));
     }
 
     // The second key is the first one in the other database.
-    private static void MoveToDatabase(Call call)
+    private static void MoveToDatabase(CommandContext context)
     {
-        Call.RequireNoError(Databases.Parse(call[2], out _));
-        Call.Require(call.Key != call.SecondKey, SameKey);
-        call.Reply.Integer(TryMove(call, replaces: false));
+        CommandContext.RequireNoError(Databases.Parse(context[2], out _));
+        CommandContext.Require(context.Key != context.SecondKey, SameKey);
+        context.Reply.Integer(TryMove(context, replaces: false));
     }
 
     // The pages of a paged key stay where they are, because their keys have the id of the tree and not the user's key.
-    private static bool TryMove(Call call, bool replaces)
+    private static bool TryMove(CommandContext context, bool replaces)
     {
-        if (call.Key == call.SecondKey || FindSource(call, replaces) is not { } source)
+        if (context.Key == context.SecondKey || FindSource(context, replaces) is not { } source)
         {
             return false;
         }
 
-        CopyEntry(call, source);
-        call.Keys.Delete(call.Key);
+        CopyEntry(context, source);
+        context.Keys.Delete(context.Key);
         return true;
     }
 
-    private static void Copy(Call call)
+    private static void Copy(CommandContext context)
     {
         bool replaces = false;
-        for (int i = 3; i < call.Count; i++)
+        for (int i = 3; i < context.Count; i++)
         {
-            if (call.OptionAt(i) == "DB")
+            if (context.OptionAt(i) == "DB")
             {
                 i++;
-                Call.RequireNoError(Databases.Parse(call[i], out _));
+                CommandContext.RequireNoError(Databases.Parse(context[i], out _));
             }
             else
             {
-                Call.RequireSyntax(call.OptionAt(i) == "REPLACE");
+                CommandContext.RequireSyntax(context.OptionAt(i) == "REPLACE");
                 replaces = true;
             }
         }
 
-        Call.Require(call.Key != call.SecondKey, SameKey);
-        EntryHead? source = FindSource(call, replaces);
+        CommandContext.Require(context.Key != context.SecondKey, SameKey);
+        EntryHeader? source = FindSource(context, replaces);
         if (source?.Format.Tree is not null)
         {
-            call.Open(call.Key, call.KindOf(call.Key)).CopyTo(call.SecondKey);
+            context.Open(context.Key, context.KindOf(context.Key)).CopyTo(context.SecondKey);
         }
         else if (source is not null)
         {
-            CopyEntry(call, source);
+            CopyEntry(context, source);
         }
 
-        call.Reply.Integer(source is not null);
+        context.Reply.Integer(source is not null);
     }
 
-    private static void CopyEntry(Call call, EntryHead source) =>
-        call.Keys.Put(call.SecondKey, call.Keys.ValueOf(call.Key)!, source.Format, source.ExpiresAt);
+    private static void CopyEntry(CommandContext context, EntryHeader source) =>
+        context.Keys.Put(context.SecondKey, context.Keys.ValueOf(context.Key)!, source.Format, source.ExpiresAt);
 
     // Returns the first key; null if it does not exist, or if the second key exists and must stay.
-    private static EntryHead? FindSource(Call call, bool replaces) =>
-        replaces || call.Keys.Find(call.SecondKey) is null ? call.FindKey() : null;
+    private static EntryHeader? FindSource(CommandContext context, bool replaces) =>
+        replaces || context.Keys.Find(context.SecondKey) is null ? context.FindKey() : null;
 
     // The last option DB counts. The command reports invalid options when it runs.
     private static int? DatabaseOfCopy(byte[][] arguments)
     {
-        int at = Array.FindLastIndex(arguments, arguments.Length - 2, static argument => Call.Option(argument) == "DB");
+        int at = Array.FindLastIndex(arguments, arguments.Length - 2, static argument =>
+            CommandContext.Option(argument) == "DB"
+        );
         return at >= 3 ? DatabaseOrNull(arguments[at + 1]) : null;
     }
 
     private static int? DatabaseOrNull(byte[] argument) =>
         Databases.Parse(argument, out int database) is null ? database : null;
 
-    private static void Expire(Call call, TimeUnit unit)
+    private static void Expire(CommandContext context, TimeUnit unit)
     {
-        HashSet<string> conditions = ReadConditions(call);
-        DateTimeOffset expiresAt = unit.ReadExpiry(call, index: 2, min: long.MinValue);
-        EntryHead? head = call.FindKey();
-        bool isSet = head is not null && conditions.All(condition => IsMet(condition, head.ExpiresAt, expiresAt));
+        HashSet<string> conditions = ReadConditions(context);
+        DateTimeOffset expiresAt = unit.ReadExpiry(context, index: 2, min: long.MinValue);
+        EntryHeader? header = context.FindKey();
+        bool isSet = header is not null && conditions.All(condition => IsMet(condition, header.ExpiresAt, expiresAt));
         if (isSet)
         {
-            SetExpiry(call, expiresAt);
+            SetExpiry(context, expiresAt);
         }
 
-        call.Reply.Integer(isSet);
+        context.Reply.Integer(isSet);
     }
 
-    private static HashSet<string> ReadConditions(Call call)
+    private static HashSet<string> ReadConditions(CommandContext context)
     {
         var conditions = new HashSet<string>();
-        for (int i = 3; i < call.Count; i++)
+        for (int i = 3; i < context.Count; i++)
         {
-            string option = call.OptionAt(i);
+            string option = context.OptionAt(i);
             if (option is not ("NX" or "XX" or "GT" or "LT"))
             {
-                throw new CommandException($"ERR Unsupported option {Errors.ToShortText(call[i])}");
+                throw new CommandException($"ERR Unsupported option {Errors.ToShortText(context[i])}");
             }
 
             conditions.Add(option);
         }
 
-        Call.Require(
+        CommandContext.Require(
             !conditions.Contains("NX") || conditions.Count == 1,
             "ERR NX and XX, GT or LT options at the same time are not compatible"
         );
-        Call.Require(
+        CommandContext.Require(
             !conditions.Contains("GT") || !conditions.Contains("LT"),
             "ERR GT and LT options at the same time are not compatible"
         );
@@ -270,18 +276,18 @@ internal static class KeyCommands
             _ => current is null || wanted < current,
         };
 
-    private static void GetExpiry(Call call, TimeUnit unit)
+    private static void GetExpiry(CommandContext context, TimeUnit unit)
     {
         const int NoExpiry = -1;
         const int NoKey = -2;
-        EntryHead? head = call.FindKey();
-        if (head?.ExpiresAt is { } expiresAt)
+        EntryHeader? header = context.FindKey();
+        if (header?.ExpiresAt is { } expiresAt)
         {
-            call.Reply.Integer(unit.CountTo(call, expiresAt));
+            context.Reply.Integer(unit.CountTo(context, expiresAt));
         }
         else
         {
-            call.Reply.Integer(head is null ? NoKey : NoExpiry);
+            context.Reply.Integer(header is null ? NoKey : NoExpiry);
         }
     }
 }

@@ -8,29 +8,29 @@ namespace Diststore.Redis.Commands;
 /// <summary>The commands for lists. A list is a <see cref="PageTree"/>, and an index is a rank in it.</summary>
 internal static class ListCommands
 {
-    private const string Line = "list";
+    private const string WaitQueue = "list";
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
-        new("lpush", -3, Write | Grows, static call => Push(call, Side.Left)),
-        new("rpush", -3, Write | Grows, static call => Push(call, Side.Right)),
-        new("lpushx", -3, Write | Grows, static call => Push(call, Side.Left, mustExist: true)),
-        new("rpushx", -3, Write | Grows, static call => Push(call, Side.Right, mustExist: true)),
-        new("lpop", -2, Write | Removes, static call => Pop(call, Side.Left)),
-        new("rpop", -2, Write | Removes, static call => Pop(call, Side.Right)),
+        new("lpush", -3, Write | Grows, static context => Push(context, Side.Left)),
+        new("rpush", -3, Write | Grows, static context => Push(context, Side.Right)),
+        new("lpushx", -3, Write | Grows, static context => Push(context, Side.Left, mustExist: true)),
+        new("rpushx", -3, Write | Grows, static context => Push(context, Side.Right, mustExist: true)),
+        new("lpop", -2, Write | Removes, static context => Pop(context, Side.Left)),
+        new("rpop", -2, Write | Removes, static context => Pop(context, Side.Right)),
         new("lmpop", -4, Write | Removes, PopFromFirstList, KeySpec.CountedAt(1)),
         new("lmove", 5, Write | Removes, MoveBetweenSides, KeySpec.Two),
         new("rpoplpush", 3, Write | Removes, MoveRightToLeft, KeySpec.Two),
-        BlockingPopRow("blpop", Side.Left, Line, PopOne),
-        BlockingPopRow("brpop", Side.Right, Line, PopOne),
+        BlockingPopSpec("blpop", Side.Left, WaitQueue, PopOne),
+        BlockingPopSpec("brpop", Side.Right, WaitQueue, PopOne),
         BlockSpec.WithTimeout(
             new("blmpop", -5, Write | Removes, PopFromFirstList, KeySpec.CountedAt(2)),
-            Line,
+            WaitQueue,
             timeoutAt: 1
         ),
-        BlockingMoveRow("blmove", 6, MoveBetweenSides),
-        BlockingMoveRow("brpoplpush", 4, MoveRightToLeft),
-        CountRow("llen"),
+        BlockingMoveSpec("blmove", 6, MoveBetweenSides),
+        BlockingMoveSpec("brpoplpush", 4, MoveRightToLeft),
+        LengthSpec("llen"),
         new("lindex", 3, Read, Get),
         new("lrange", 4, Read, GetRange),
         new("lpos", -3, Read, FindPositions),
@@ -47,82 +47,87 @@ internal static class ListCommands
     public static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
         items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
 
-    // The element stays in the second list, so it needs no receipt.
-    private static CommandInfo BlockingMoveRow(string name, int arity, Action<Call> move) =>
-        BlockSpec.WithTimeout(new(name, arity, Write | Removes, move, KeySpec.Two), Line, timeoutAt: ^1, isMove: true);
+    // The element stays in the second list, so it needs no ack.
+    private static DataCommandSpec BlockingMoveSpec(string name, int arity, Action<CommandContext> move) =>
+        BlockSpec.WithTimeout(
+            new(name, arity, Write | Removes, move, KeySpec.Two),
+            WaitQueue,
+            timeoutAt: ^1,
+            isMove: true
+        );
 
-    private static void Push(Call call, Side side, bool mustExist = false)
+    private static void Push(CommandContext context, Side side, bool mustExist = false)
     {
-        Collection list = call.Open();
+        Collection list = context.Open();
         if (list.Items.Count > 0 || !mustExist)
         {
-            for (int i = 2; i < call.Count; i++)
+            for (int i = 2; i < context.Count; i++)
             {
-                Add(list.Items, side, new Item(Key: default, call[i]));
+                Add(list.Items, side, new Item(Key: default, context[i]));
             }
 
             list.Save();
         }
 
-        call.Reply.Integer(list.Items.Count);
+        context.Reply.Integer(list.Items.Count);
     }
 
-    private static void Pop(Call call, Side side)
+    private static void Pop(CommandContext context, Side side)
     {
-        call.RequireArity(call.Count <= 3);
-        long? count = ReadPopCount(call);
-        Collection list = call.Open();
+        context.RequireArity(context.Count <= 3);
+        long? count = ReadPopCount(context);
+        Collection list = context.Open();
         if (list.Items.Count > 0 && count is null)
         {
-            PopOne(call, list, side, count: 1);
+            PopOne(context, list, side, count: 1);
         }
         else if (count is null)
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
         else if (list.Items.Count == 0)
         {
-            call.Reply.NullArray();
+            context.Reply.NullArray();
         }
         else
         {
-            PopMany(call, list, side, count.Value);
+            PopMany(context, list, side, count.Value);
         }
     }
 
-    private static void PopFromFirstList(Call call) => PopManyFromFirst(call, "LEFT", "RIGHT", PopMany);
+    private static void PopFromFirstList(CommandContext context) => PopManyFromFirst(context, "LEFT", "RIGHT", PopMany);
 
-    private static void PopOne(Call call, Collection list, Side side, long count)
+    private static void PopOne(CommandContext context, Collection list, Side side, long count)
     {
-        call.Reply.Bulk(Take(list.Items, side, count)[0].Value.Span);
+        context.Reply.Bulk(Take(list.Items, side, count)[0].Value.Span);
         list.Save();
     }
 
-    private static void PopMany(Call call, Collection list, Side side, long count)
+    private static void PopMany(CommandContext context, Collection list, Side side, long count)
     {
         List<Item> taken = Take(list.Items, side, count);
         list.Save();
-        WriteItems(call, taken.Count, taken);
+        WriteItems(context, taken.Count, taken);
     }
 
-    private static void MoveBetweenSides(Call call) => Move(call, call.SideAt(3), call.SideAt(4));
+    private static void MoveBetweenSides(CommandContext context) => Move(context, context.SideAt(3), context.SideAt(4));
 
-    private static void MoveRightToLeft(Call call) => Move(call, Side.Right, Side.Left);
+    private static void MoveRightToLeft(CommandContext context) => Move(context, Side.Right, Side.Left);
 
-    private static void Move(Call call, Side from, Side to)
+    private static void Move(CommandContext context, Side from, Side to)
     {
-        if (call.WaitsDespiteType(keyIndex: 0) || call.Open() is not { Items.Count: > 0 } source)
+        if (context.HasWrongTypeAfterWait(keyIndex: 0) || context.Open() is not { Items.Count: > 0 } source)
         {
-            if (!call.TryBlock())
+            if (!context.TryBlock())
             {
-                call.Reply.Null();
+                context.Reply.Null();
             }
 
             return;
         }
 
         // A rotation saves only once, so even a list with one element keeps its expiry.
-        Collection target = call.SecondKey == call.Key ? source : call.Open(keyIndex: 1);
+        Collection target = context.SecondKey == context.Key ? source : context.Open(keyIndex: 1);
         Item item = Take(source.Items, from, count: 1)[0];
         Add(target.Items, to, item);
         target.Save();
@@ -131,119 +136,119 @@ internal static class ListCommands
             source.Save();
         }
 
-        call.Reply.Bulk(item.Value.Span);
+        context.Reply.Bulk(item.Value.Span);
     }
 
-    private static void Get(Call call)
+    private static void Get(CommandContext context)
     {
-        PageTree items = call.Open().Items;
-        if (items.Count > 0 && ReadIndex(call, items) is { } rank)
+        PageTree items = context.Open().Items;
+        if (items.Count > 0 && ReadIndex(context, items) is { } rank)
         {
-            call.Reply.Bulk(items[rank].Value.Span);
+            context.Reply.Bulk(items[rank].Value.Span);
         }
         else
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
     }
 
-    private static void GetRange(Call call)
+    private static void GetRange(CommandContext context)
     {
-        RankRange range = ReadRange(call, out Collection list);
-        WriteItems(call, range.Count, list.Items.Read(range.First, range.Count));
+        RankRange range = ReadRange(context, out Collection list);
+        WriteItems(context, range.Count, list.Items.Read(range.First, range.Count));
     }
 
-    private static void FindPositions(Call call)
+    private static void FindPositions(CommandContext context)
     {
         long firstMatch = 1; // negative to search from the right
         long? count = null;
         long maxLength = 0;
-        for (int i = 3; i < call.Count; i += 2)
+        for (int i = 3; i < context.Count; i += 2)
         {
-            switch (call.OptionAt(i))
+            switch (context.OptionAt(i))
             {
                 case "RANK":
-                    firstMatch = call.IntegerAt(i + 1);
-                    Call.Require(firstMatch != long.MinValue, Errors.NoNegation);
-                    Call.Require(
+                    firstMatch = context.IntegerAt(i + 1);
+                    CommandContext.Require(firstMatch != long.MinValue, Errors.NotNegatable);
+                    CommandContext.Require(
                         firstMatch != 0,
                         "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... "
                             + "or use negative to start from the end of the list"
                     );
                     break;
                 case "COUNT":
-                    count = call.IntegerAt(i + 1, "ERR COUNT can't be negative", min: 0);
+                    count = context.IntegerAt(i + 1, "ERR COUNT can't be negative", min: 0);
                     break;
                 case "MAXLEN":
-                    maxLength = call.IntegerAt(i + 1, "ERR MAXLEN can't be negative", min: 0);
+                    maxLength = context.IntegerAt(i + 1, "ERR MAXLEN can't be negative", min: 0);
                     break;
                 default:
                     throw new CommandException(Errors.Syntax);
             }
         }
 
-        PageTree items = call.Open().Items;
+        PageTree items = context.Open().Items;
         Side side = firstMatch < 0 ? Side.Right : Side.Left;
         int skipped = int.CreateSaturating(Math.Abs(firstMatch) - 1);
-        IEnumerable<long> positions = Find(items, call[2], side, maxLength).Skip(skipped).Take(LimitOf(count ?? 1));
+        IEnumerable<long> positions = Find(items, context[2], side, maxLength).Skip(skipped).Take(LimitOf(count ?? 1));
         List<long> ranks = [.. positions.Select(position => side.RankOf(position, items.Count))];
         if (count is not null)
         {
-            call.Reply.Array(ranks.Count);
+            context.Reply.Array(ranks.Count);
         }
         else if (ranks.Count == 0)
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
 
-        ranks.ForEach(call.Reply.Integer);
+        ranks.ForEach(context.Reply.Integer);
     }
 
-    private static void Set(Call call)
+    private static void Set(CommandContext context)
     {
-        Collection list = call.Open();
-        Call.Require(list.Items.Count > 0, "ERR no such key");
-        long rank = ReadIndex(call, list.Items) ?? throw new CommandException("ERR index out of range");
-        list.Items.Replace(rank, new Item(Key: default, call[3]));
+        Collection list = context.Open();
+        CommandContext.Require(list.Items.Count > 0, "ERR no such key");
+        long rank = ReadIndex(context, list.Items) ?? throw new CommandException("ERR index out of range");
+        list.Items.Replace(rank, new Item(Key: default, context[3]));
         list.Save();
-        call.Reply.Ok();
+        context.Reply.Ok();
     }
 
-    private static void Insert(Call call)
+    private static void Insert(CommandContext context)
     {
         const long NotFound = -1;
-        Side side = call.SideAt(2, "BEFORE", "AFTER");
-        Collection list = call.Open();
-        long pivot = Find(list.Items, call[3], Side.Left).FirstOrDefault(NotFound);
+        Side side = context.SideAt(2, "BEFORE", "AFTER");
+        Collection list = context.Open();
+        long pivot = Find(list.Items, context[3], Side.Left).FirstOrDefault(NotFound);
         if (pivot == NotFound)
         {
-            call.Reply.Integer(list.Items.Count == 0 ? 0 : NotFound);
+            context.Reply.Integer(list.Items.Count == 0 ? 0 : NotFound);
             return;
         }
 
-        list.Items.Insert(side == Side.Left ? pivot : pivot + 1, new Item(Key: default, call[4]));
+        list.Items.Insert(side == Side.Left ? pivot : pivot + 1, new Item(Key: default, context[4]));
         list.Save();
-        call.Reply.Integer(list.Items.Count);
+        context.Reply.Integer(list.Items.Count);
     }
 
-    private static void Trim(Call call)
+    private static void Trim(CommandContext context)
     {
-        RankRange kept = ReadRange(call, out Collection list);
+        RankRange kept = ReadRange(context, out Collection list);
         list.Items.Remove(kept.End, list.Items.Count - kept.End);
         list.Items.Remove(rank: 0, kept.First);
         list.Save();
-        call.Reply.Ok();
+        context.Reply.Ok();
     }
 
     // Removes the first elements with a value; with a negative count the last ones, and with 0 all.
-    private static void Remove(Call call)
+    private static void Remove(CommandContext context)
     {
-        long count = call.IntegerAt(2);
+        long count = context.IntegerAt(2);
         Side side = count < 0 ? Side.Right : Side.Left;
         int limit = LimitOf(Math.Abs(Math.Max(count, -long.MaxValue)));
-        Collection list = call.Open();
+        Collection list = context.Open();
         List<RankRange> runs = []; // the positions of adjacent matches
-        foreach (long position in Find(list.Items, call[3], side).Take(limit))
+        foreach (long position in Find(list.Items, context[3], side).Take(limit))
         {
             if (runs is [.., RankRange last] && last.End == position)
             {
@@ -259,7 +264,7 @@ internal static class ListCommands
         runs.Reverse();
         runs.ForEach(run => RemoveAt(list.Items, side, run));
         list.Save();
-        call.Reply.Integer(runs.Sum(static run => run.Count));
+        context.Reply.Integer(runs.Sum(static run => run.Count));
     }
 
     // Removes up to so many elements from a side, and returns them. The caller saves the list.
@@ -289,27 +294,27 @@ internal static class ListCommands
     }
 
     // A negative index counts from the end. Returns null if the list has no such element.
-    private static long? ReadIndex(Call call, PageTree items)
+    private static long? ReadIndex(CommandContext context, PageTree items)
     {
-        long index = call.IntegerAt(2);
+        long index = context.IntegerAt(2);
         long rank = index < 0 ? items.Count + index : index;
         return rank >= 0 && rank < items.Count ? rank : null;
     }
 
-    private static RankRange ReadRange(Call call, out Collection list)
+    private static RankRange ReadRange(CommandContext context, out Collection list)
     {
-        long start = call.IntegerAt(2);
-        long stop = call.IntegerAt(3);
-        list = call.Open();
+        long start = context.IntegerAt(2);
+        long stop = context.IntegerAt(3);
+        list = context.Open();
         return RankRange.Of(start, stop, list.Items.Count);
     }
 
-    private static void WriteItems(Call call, long count, IEnumerable<Item> items)
+    private static void WriteItems(CommandContext context, long count, IEnumerable<Item> items)
     {
-        call.Reply.Array(count);
+        context.Reply.Array(count);
         foreach (Item item in items)
         {
-            call.Reply.Bulk(item.Value.Span);
+            context.Reply.Bulk(item.Value.Span);
         }
     }
 }

@@ -15,71 +15,71 @@ internal static class ScanCommands
     private const int KeysPerPage = 1000;
     private const int RandomKeyChoices = 100;
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
-        Row("scan", -2, Scan),
-        Row("keys", 2, Keys),
-        Row("randomkey", 1, RandomKey),
-        Row("dbsize", 1, Count),
+        Spec("scan", -2, Scan),
+        Spec("keys", 2, Keys),
+        Spec("randomkey", 1, RandomKey),
+        Spec("dbsize", 1, Count),
     ];
 
-    private static CommandInfo Row(string name, int arity, Action<Call> evaluate) =>
+    private static DataCommandSpec Spec(string name, int arity, Action<CommandContext> evaluate) =>
         new(name, arity, CommandFlags.ReadAtPrimary | CommandFlags.Slow | CommandFlags.Scans, evaluate, KeySpec.None);
 
-    private static void Scan(Call call)
+    private static void Scan(CommandContext context)
     {
-        KeyScope scope = call.Command.Scope!;
-        var options = ScanOptions.Read(call.Arguments, cursorAt: 1);
-        string? position = call.Cursors.Find(scope, options.Cursor);
-        List<byte[]> keys = ReadPage(call, ref position, options.Pattern, options.Type);
-        call.Reply.Array(2);
-        call.Reply.Bulk($"{(position is null ? 0 : call.Cursors.Add(scope, position))}");
-        call.Reply.Array(keys.Count);
-        keys.ForEach(key => call.Reply.Bulk(key));
+        KeyScope scope = context.Command.Scope!;
+        var options = ScanOptions.Read(context.Arguments, cursorAt: 1);
+        string? position = context.Cursors.Find(scope, options.Cursor);
+        List<byte[]> keys = ReadPage(context, ref position, options.Pattern, options.Type);
+        context.Reply.Array(2);
+        context.Reply.Bulk($"{(position is null ? 0 : context.Cursors.Add(scope, position))}");
+        context.Reply.Array(keys.Count);
+        keys.ForEach(key => context.Reply.Bulk(key));
     }
 
-    private static void Keys(Call call)
+    private static void Keys(CommandContext context)
     {
-        Call.RequireNoError(Glob.Check(call[1]));
-        var keys = new RespWriter { MaxBytes = call.Reply.MaxBytes };
-        call.Reply.Array(ReadAll(call, call[1], key => keys.Bulk(key)));
-        call.Reply.Raw(keys.Written.Span);
+        CommandContext.RequireNoError(Glob.Check(context[1]));
+        var keys = new RespWriter { MaxBytes = context.Reply.MaxBytes };
+        context.Reply.Array(ReadAll(context, context[1], key => keys.Bulk(key)));
+        context.Reply.Raw(keys.Written.Span);
     }
 
-    private static void Count(Call call)
+    private static void Count(CommandContext context)
     {
-        KeyScope scope = call.Command.Scope!;
-        call.Reply.Integer(
-            scope.HasWholeDatabase ? call.Keys.CountKeys(scope.Database) : ReadAll(call, "*"u8, static _ => { })
+        KeyScope scope = context.Command.Scope!;
+        context.Reply.Integer(
+            scope.HasWholeDatabase ? context.Keys.CountKeys(scope.Database) : ReadAll(context, "*"u8, static _ => { })
         );
     }
 
     // The store cannot find a key by its rank. So each call chooses among the next keys, and the calls go round the
     // database.
-    private static void RandomKey(Call call)
+    private static void RandomKey(CommandContext context)
     {
-        ref string? shared = ref call.Cursors.RandomKeyPositions[call.Command.Scope!.Database];
+        ref string? shared = ref context.Cursors.RandomKeyPositions[context.Command.Scope!.Database];
         string? position = shared;
         int endsLeft = position is null ? 1 : 2; // from the middle, the search goes on at the first key
         List<byte[]> keys = [];
         while (keys is [] && endsLeft > 0)
         {
-            keys = ReadPage(call, ref position, "*"u8, maxKeys: RandomKeyChoices);
+            keys = ReadPage(context, ref position, "*"u8, maxKeys: RandomKeyChoices);
             endsLeft -= position is null ? 1 : 0;
         }
 
         shared = position;
-        call.Reply.BulkOrNull(keys is [] ? null : keys[call.Keys.Random.Next(keys.Count)]);
+        context.Reply.BulkOrNull(keys is [] ? null : keys[context.Keys.Random.Next(keys.Count)]);
     }
 
     // Passes on each matching key, and returns their number.
-    private static long ReadAll(Call call, ReadOnlySpan<byte> pattern, Action<byte[]> take)
+    private static long ReadAll(CommandContext context, ReadOnlySpan<byte> pattern, Action<byte[]> take)
     {
         long count = 0;
         string? position = null;
         do
         {
-            List<byte[]> keys = ReadPage(call, ref position, pattern);
+            List<byte[]> keys = ReadPage(context, ref position, pattern);
             keys.ForEach(take);
             count += keys.Count;
         } while (position is not null);
@@ -88,19 +88,19 @@ internal static class ScanCommands
 
     // Returns the matching keys of the page after a position, and moves the position. It is null at both ends.
     private static List<byte[]> ReadPage(
-        Call call,
+        CommandContext context,
         ref string? position,
         ReadOnlySpan<byte> pattern,
         string? type = null,
         int maxKeys = KeysPerPage
     )
     {
-        KeyScope scope = call.Command.Scope!;
+        KeyScope scope = context.Command.Scope!;
         List<byte[]> keys = [];
         foreach (string prefix in scope.PrefixesOf(pattern))
         {
-            HeadPage page = call.Keys.Scan(prefix, position, maxKeys);
-            foreach (EntryHead header in page.Heads)
+            HeaderPage page = context.Keys.Scan(prefix, position, maxKeys);
+            foreach (EntryHeader header in page.Headers)
             {
                 bool hasType =
                     type is null
@@ -108,7 +108,7 @@ internal static class ScanCommands
                 if (
                     hasType
                     && Databases.FromStored(scope.Database, header.Key) is { } key
-                    && Glob.Matches(pattern, key, call.Keys)
+                    && Glob.Matches(pattern, key, context.Keys)
                 )
                 {
                     keys.Add(key);

@@ -26,7 +26,7 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
         bool scansKeys = cursorAt == 1; // the other scans name a key first
         for (int i = cursorAt + 1; i < arguments.Length; i++)
         {
-            string option = Call.Option(arguments[i]);
+            string option = CommandContext.Option(arguments[i]);
             if (allowsNoValues && option == "NOVALUES")
             {
                 options = options with { OmitsValues = true };
@@ -34,17 +34,17 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
             }
 
             i++;
-            Call.RequireSyntax(i < arguments.Length);
+            CommandContext.RequireSyntax(i < arguments.Length);
             options = option switch
             {
                 "MATCH" => options with { Pattern = arguments[i] },
                 "COUNT" => options with { Count = ReadCount(arguments[i]) },
-                "TYPE" when scansKeys => options with { Type = Call.Option(arguments[i]) },
+                "TYPE" when scansKeys => options with { Type = CommandContext.Option(arguments[i]) },
                 _ => throw new CommandException(Errors.Syntax),
             };
         }
 
-        Call.RequireNoError(Glob.Check(options.Pattern));
+        CommandContext.RequireNoError(Glob.Check(options.Pattern));
         return options;
     }
 
@@ -52,14 +52,14 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
     public static long ReadCursor(byte[] argument)
     {
         bool isNumber = Utf8Parser.TryParse(argument, out long cursor, out int read) && read == argument.Length;
-        Call.Require(isNumber && cursor >= 0, "ERR invalid cursor");
+        CommandContext.Require(isNumber && cursor >= 0, "ERR invalid cursor");
         return cursor;
     }
 
     private static long ReadCount(byte[] argument)
     {
-        Call.Require(Numbers.TryParse(argument, out long count), Errors.NoInteger);
-        Call.RequireSyntax(count > 0);
+        CommandContext.Require(Numbers.TryParse(argument, out long count), Errors.NotAnInteger);
+        CommandContext.RequireSyntax(count > 0);
         return count;
     }
 }

@@ -3,7 +3,6 @@ using Diststore.Redis.Types;
 
 namespace Diststore.Redis.Commands;
 
-/// <summary>A way to combine sets.</summary>
 internal enum SetOperation
 {
     Union,
@@ -16,14 +15,14 @@ internal enum SetOperation
 /// </summary>
 internal sealed class SetAlgebra
 {
-    private readonly Call _call;
+    private readonly CommandContext _context;
     private readonly Input[] _inputs;
 
     /// <summary>Opens the inputs, and so checks their types.</summary>
-    public SetAlgebra(Call call)
+    public SetAlgebra(CommandContext context)
     {
-        _call = call;
-        string[] keys = KeysOf(call);
+        _context = context;
+        string[] keys = KeysOf(context);
 
         // A key that is named many times is opened once. Otherwise its copies could fill the memory.
         Dictionary<string, Input> opened = keys.Distinct().ToDictionary(key => key, Open);
@@ -34,16 +33,17 @@ internal sealed class SetAlgebra
     public Func<double, double, double> Aggregate { get; private set; } = Sum;
 
     /// <summary>Returns the keys of the inputs. A command with STORE has its target before them.</summary>
-    public static string[] KeysOf(Call call) => call.Info.MayWrite ? call.Command.Keys[1..] : call.Command.Keys;
+    public static string[] KeysOf(CommandContext context) =>
+        context.Spec.MayWrite ? context.Command.Keys[1..] : context.Command.Keys;
 
     /// <summary>Reads the option LIMIT of SINTERCARD and ZINTERCARD.</summary>
-    public static int ReadLimit(Call call)
+    public static int ReadLimit(CommandContext context)
     {
         long limit = 0;
-        for (int i = 2 + call.KeyCount; i < call.Count; i += 2)
+        for (int i = 2 + context.KeyCount; i < context.Count; i += 2)
         {
-            Call.RequireSyntax(call.OptionAt(i) == "LIMIT");
-            limit = call.IntegerAt(i + 1, "ERR LIMIT can't be negative", min: 0);
+            CommandContext.RequireSyntax(context.OptionAt(i) == "LIMIT");
+            limit = context.IntegerAt(i + 1, "ERR LIMIT can't be negative", min: 0);
         }
 
         return CollectionCommands.LimitOf(limit);
@@ -52,10 +52,10 @@ internal sealed class SetAlgebra
     /// <summary>Reads a factor for the scores of each input. Returns the number of factors.</summary>
     public int ReadWeights(int index)
     {
-        Call.RequireSyntax(index + _inputs.Length <= _call.Count);
+        CommandContext.RequireSyntax(index + _inputs.Length <= _context.Count);
         for (int i = 0; i < _inputs.Length; i++)
         {
-            _inputs[i] = _inputs[i] with { Weight = _call.FloatAt(index + i, "ERR weight value is not a float") };
+            _inputs[i] = _inputs[i] with { Weight = _context.FloatAt(index + i, "ERR weight value is not a float") };
         }
 
         return _inputs.Length;
@@ -63,7 +63,7 @@ internal sealed class SetAlgebra
 
     /// <summary>Reads the argument of the option AGGREGATE.</summary>
     public void ReadAggregate(int index) =>
-        Aggregate = _call.OptionAt(index) switch
+        Aggregate = _context.OptionAt(index) switch
         {
             "SUM" => Sum,
             "MIN" => double.MinNumber,
@@ -115,13 +115,13 @@ internal sealed class SetAlgebra
 
     private Input Open(string key)
     {
-        if (_call.Info.ValueKind == ValueKind.SortedSet && _call.KindOf(key) == ValueKind.SortedSet)
+        if (_context.Spec.ValueKind == ValueKind.SortedSet && _context.KindOf(key) == ValueKind.SortedSet)
         {
-            var sorted = new SortedSet(_call.Open(key, ValueKind.SortedSet));
+            var sorted = new SortedSet(_context.Open(key, ValueKind.SortedSet));
             return new Input(sorted.Count, sorted.Read(rank: 0, sorted.Count), name => sorted.ScoreOf(name.Span));
         }
 
-        var set = new FieldTable(_call.Open(key, ValueKind.Set));
+        var set = new FieldTable(_context.Open(key, ValueKind.Set));
         IEnumerable<Member> members = set.All().Select(static field => new Member(field.Name, Score: 1));
         return new Input(set.Count, members, name => set.Contains(name.Span) ? 1 : null);
     }

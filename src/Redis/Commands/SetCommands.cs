@@ -10,130 +10,130 @@ internal static class SetCommands
     // SPOP draws a rank for each of its first members. Each of these can cost the write of a page.
     private const int MaxScatteredPops = 1000;
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("sadd", -3, Write | Grows, Add),
         new("srem", -3, Write | Removes, RemoveFields),
         new("spop", -2, Write | Removes, Pop),
         new("smove", 4, Write, Move, KeySpec.Two),
-        CountRow("scard"),
+        LengthSpec("scard"),
         new("sismember", 3, Read, HasField),
         new("smismember", -3, Read, ContainsEach),
-        new("smembers", 2, Read, static call => WriteMembers(call, OpenFields(call))),
-        new("srandmember", -2, Read, DrawFields),
+        new("smembers", 2, Read, static context => WriteMembers(context, OpenFields(context))),
+        new("srandmember", -2, Read, SampleFields),
         new("sscan", -3, Read, Scan),
-        .. RowsOf("sunion", SetOperation.Union),
-        .. RowsOf("sinter", SetOperation.Intersection),
-        .. RowsOf("sdiff", SetOperation.Difference),
+        .. SpecsOf("sunion", SetOperation.Union),
+        .. SpecsOf("sinter", SetOperation.Intersection),
+        .. SpecsOf("sdiff", SetOperation.Difference),
         new("sintercard", -3, Read, CountIntersection, KeySpec.CountedAt(1)),
     ];
 
-    private static CommandInfo[] RowsOf(string name, SetOperation operation) =>
+    private static DataCommandSpec[] SpecsOf(string name, SetOperation operation) =>
         [
-            new(name, -2, Read, call => Combine(call, operation), KeySpec.All),
-            new(name + "store", -3, Write | Grows, call => Combine(call, operation), KeySpec.All),
+            new(name, -2, Read, context => Combine(context, operation), KeySpec.All),
+            new(name + "store", -3, Write | Grows, context => Combine(context, operation), KeySpec.All),
         ];
 
-    private static void Add(Call call)
+    private static void Add(CommandContext context)
     {
-        FieldTable members = OpenFields(call);
-        call.ApplyToEach(first: 2, name => members.TryAdd(name));
+        FieldTable members = OpenFields(context);
+        context.ApplyToEach(first: 2, name => members.TryAdd(name));
         members.Save();
     }
 
-    private static void Pop(Call call)
+    private static void Pop(CommandContext context)
     {
-        long? asked = ReadPopCount(call);
-        Collection set = call.Open();
+        long? asked = ReadPopCount(context);
+        Collection set = context.Open();
         var members = new FieldTable(set);
         long count = Math.Min(asked ?? 1, members.Count);
         if (asked is not null)
         {
-            call.Reply.Set(count);
+            context.Reply.Set(count);
         }
         else if (count == 0)
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
 
         long rank = 0;
         for (long i = 0; i < count; i++)
         {
             // Further members are neighbors, which share pages. A random hash orders them, so they are random too.
-            rank = i < MaxScatteredPops ? call.Keys.Random.NextInt64(members.Count) : rank % members.Count;
-            call.Reply.Bulk(members[rank].Name.Span);
+            rank = i < MaxScatteredPops ? context.Keys.Random.NextInt64(members.Count) : rank % members.Count;
+            context.Reply.Bulk(members[rank].Name.Span);
             set.Items.Remove(rank);
         }
 
         set.Save();
     }
 
-    private static void Move(Call call)
+    private static void Move(CommandContext context)
     {
-        FieldTable source = OpenFields(call);
-        if (source.Count == 0 || call.SecondKey == call.Key)
+        FieldTable source = OpenFields(context);
+        if (source.Count == 0 || context.SecondKey == context.Key)
         {
-            call.Reply.Integer(source.Contains(call[3]));
+            context.Reply.Integer(source.Contains(context[3]));
             return;
         }
 
-        var target = new FieldTable(call.Open(keyIndex: 1));
-        bool exists = source.Remove(call[3]);
+        var target = new FieldTable(context.Open(keyIndex: 1));
+        bool exists = source.Remove(context[3]);
         if (exists)
         {
             source.Save();
-            target.TryAdd(call[3]);
+            target.TryAdd(context[3]);
             target.Save();
         }
 
-        call.Reply.Integer(exists);
+        context.Reply.Integer(exists);
     }
 
-    private static void ContainsEach(Call call)
+    private static void ContainsEach(CommandContext context)
     {
-        FieldTable members = OpenFields(call);
-        call.Reply.Array(call.Count - 2);
-        for (int i = 2; i < call.Count; i++)
+        FieldTable members = OpenFields(context);
+        context.Reply.Array(context.Count - 2);
+        for (int i = 2; i < context.Count; i++)
         {
-            call.Reply.Integer(members.Contains(call[i]));
+            context.Reply.Integer(members.Contains(context[i]));
         }
     }
 
     // The result is a new set in memory, which drops duplicates. Only the commands with STORE save it.
-    private static void Combine(Call call, SetOperation operation)
+    private static void Combine(CommandContext context, SetOperation operation)
     {
-        var inputs = new SetAlgebra(call);
-        Collection result = call.Create();
+        var inputs = new SetAlgebra(context);
+        Collection result = context.Create();
         var members = new FieldTable(result);
         foreach (Member member in inputs.Apply(operation))
         {
             members.TryAdd(member.Name.Span);
         }
 
-        if (call.Info.MayWrite)
+        if (context.Spec.MayWrite)
         {
-            Store(call, result);
+            Store(context, result);
         }
         else
         {
-            WriteMembers(call, members);
+            WriteMembers(context, members);
         }
     }
 
-    private static void CountIntersection(Call call)
+    private static void CountIntersection(CommandContext context)
     {
-        long keyCount = call.IntegerAt(1, NoKeyCount, min: 1);
-        Call.Require(keyCount == call.KeyCount, "ERR Number of keys can't be greater than number of args");
-        int limit = SetAlgebra.ReadLimit(call);
-        call.Reply.Integer(new SetAlgebra(call).CountIntersection(limit));
+        long keyCount = context.IntegerAt(1, InvalidKeyCount, min: 1);
+        CommandContext.Require(keyCount == context.KeyCount, "ERR Number of keys can't be greater than number of args");
+        int limit = SetAlgebra.ReadLimit(context);
+        context.Reply.Integer(new SetAlgebra(context).CountIntersection(limit));
     }
 
-    private static void WriteMembers(Call call, FieldTable members)
+    private static void WriteMembers(CommandContext context, FieldTable members)
     {
-        call.Reply.Set(members.Count);
+        context.Reply.Set(members.Count);
         foreach (Field member in members.All())
         {
-            call.Reply.Bulk(member.Name.Span);
+            context.Reply.Bulk(member.Name.Span);
         }
     }
 }

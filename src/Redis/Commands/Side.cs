@@ -18,11 +18,15 @@ internal static class Sides
     public static RankRange RanksOf(this Side side, RankRange positions, long length) =>
         side == Side.Left ? positions : positions with { First = length - positions.End };
 
-    /// <summary>Reads an argument that names a side.</summary>
-    public static Side SideAt(this Call call, int index, string leftName = "LEFT", string rightName = "RIGHT")
+    public static Side SideAt(
+        this CommandContext context,
+        int index,
+        string leftName = "LEFT",
+        string rightName = "RIGHT"
+    )
     {
-        string name = call.OptionAt(index);
-        Call.RequireSyntax(name == leftName || name == rightName);
+        string name = context.OptionAt(index);
+        CommandContext.RequireSyntax(name == leftName || name == rightName);
         return name == leftName ? Side.Left : Side.Right;
     }
 }

@@ -8,34 +8,34 @@ namespace Diststore.Redis.Commands;
 /// <summary>The commands for a <see cref="SortedSet"/>. See also <see cref="SortedSetRanges"/>.</summary>
 internal static class SortedSetCommands
 {
-    private const string Line = "sorted set";
+    private const string WaitQueue = "sorted set";
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
-        new("zadd", -4, Write | Grows, static call => Add(call, AddOptions.None)),
-        new("zincrby", 4, Write | Grows, static call => Add(call, AddOptions.Increments)),
+        new("zadd", -4, Write | Grows, static context => Add(context, AddOptions.None)),
+        new("zincrby", 4, Write | Grows, static context => Add(context, AddOptions.Increments)),
         new("zrem", -3, Write | Removes, Remove),
-        new("zpopmin", -2, Write | Removes, static call => Pop(call, Side.Left)),
-        new("zpopmax", -2, Write | Removes, static call => Pop(call, Side.Right)),
+        new("zpopmin", -2, Write | Removes, static context => Pop(context, Side.Left)),
+        new("zpopmax", -2, Write | Removes, static context => Pop(context, Side.Right)),
         new("zmpop", -4, Write | Removes, PopFromFirstSet, KeySpec.CountedAt(1)),
-        BlockingPopRow("bzpopmin", Side.Left, Line, PopOne),
-        BlockingPopRow("bzpopmax", Side.Right, Line, PopOne),
+        BlockingPopSpec("bzpopmin", Side.Left, WaitQueue, PopOne),
+        BlockingPopSpec("bzpopmax", Side.Right, WaitQueue, PopOne),
         BlockSpec.WithTimeout(
             new("bzmpop", -5, Write | Removes, PopFromFirstSet, KeySpec.CountedAt(2)),
-            Line,
+            WaitQueue,
             timeoutAt: 1
         ),
-        CountRow("zcard"),
-        new("zscore", 3, Read, static call => WriteScore(call, Open(call).ScoreOf(call[2]))),
+        LengthSpec("zcard"),
+        new("zscore", 3, Read, static context => WriteScore(context, Open(context).ScoreOf(context[2]))),
         new("zmscore", -3, Read, GetScores),
-        new("zrank", -3, Read, static call => GetRank(call, Side.Left)),
-        new("zrevrank", -3, Read, static call => GetRank(call, Side.Right)),
+        new("zrank", -3, Read, static context => GetRank(context, Side.Left)),
+        new("zrevrank", -3, Read, static context => GetRank(context, Side.Right)),
         new("zrandmember", -2, Read, Draw),
         new("zscan", -3, Read, Scan),
-        .. SortedSetRanges.Rows,
-        .. RowsOf("zunion", SetOperation.Union),
-        .. RowsOf("zinter", SetOperation.Intersection),
-        .. RowsOf("zdiff", SetOperation.Difference),
+        .. SortedSetRanges.Specs,
+        .. SpecsOf("zunion", SetOperation.Union),
+        .. SpecsOf("zinter", SetOperation.Intersection),
+        .. SpecsOf("zdiff", SetOperation.Difference),
         new("zintercard", -3, Read, CountIntersection, KeySpec.CountedAt(1)),
     ];
 
@@ -52,45 +52,45 @@ internal static class SortedSetCommands
     }
 
     /// <summary>Writes members as an array, with or without their scores.</summary>
-    public static void WriteMembers(Call call, long count, IEnumerable<Member> members, bool hasScores)
+    public static void WriteMembers(CommandContext context, long count, IEnumerable<Member> members, bool hasScores)
     {
-        call.Reply.Elements(count, hasScores);
+        context.Reply.Elements(count, hasScores);
         foreach (Member member in members)
         {
-            WriteMember(call, member, hasScores);
+            WriteMember(context, member, hasScores);
         }
     }
 
-    private static CommandInfo[] RowsOf(string name, SetOperation operation)
+    private static DataCommandSpec[] SpecsOf(string name, SetOperation operation)
     {
         var targetAndInputs = new KeySpec(First: 1, Count: 1, CountAt: 2);
         return
         [
-            new(name, -3, Read, call => Combine(call, operation), KeySpec.CountedAt(1)),
-            new(name + "store", -4, Write | Grows, call => Combine(call, operation), targetAndInputs),
+            new(name, -3, Read, context => Combine(context, operation), KeySpec.CountedAt(1)),
+            new(name + "store", -4, Write | Grows, context => Combine(context, operation), targetAndInputs),
         ];
     }
 
-    private static SortedSet Open(Call call) => new(call.Open());
+    private static SortedSet Open(CommandContext context) => new(context.Open());
 
     // ZADD, and ZINCRBY, which is ZADD with the option INCR.
-    private static void Add(Call call, AddOptions options)
+    private static void Add(CommandContext context, AddOptions options)
     {
-        int first = ReadAddOptions(call, ref options);
-        double[] scores = new double[(call.Count - first) / 2];
+        int first = ReadAddOptions(context, ref options);
+        double[] scores = new double[(context.Count - first) / 2];
         for (int i = 0; i < scores.Length; i++)
         {
-            call.Keys.CountWork(call[first + (2 * i)].Length);
-            scores[i] = call.FloatAt(first + (2 * i));
+            context.Keys.CountWork(context[first + (2 * i)].Length);
+            scores[i] = context.FloatAt(first + (2 * i));
         }
 
-        SortedSet set = Open(call);
+        SortedSet set = Open(context);
         long countBefore = set.Count;
         int changed = 0;
         double? score = null;
         for (int i = 0; i < scores.Length; i++)
         {
-            byte[] name = call[first + (2 * i) + 1];
+            byte[] name = context[first + (2 * i) + 1];
             double? former = set.ScoreOf(name);
             score = NewScore(former, scores[i], options);
             if (score is not null && score != former)
@@ -103,36 +103,36 @@ internal static class SortedSetCommands
         set.Save();
         if (options.HasFlag(AddOptions.Increments))
         {
-            WriteScore(call, score);
+            WriteScore(context, score);
         }
         else
         {
-            call.Reply.Integer(options.HasFlag(AddOptions.CountsUpdates) ? changed : set.Count - countBefore);
+            context.Reply.Integer(options.HasFlag(AddOptions.CountsUpdates) ? changed : set.Count - countBefore);
         }
     }
 
     // Returns the position of the first score.
-    private static int ReadAddOptions(Call call, ref AddOptions options)
+    private static int ReadAddOptions(CommandContext context, ref AddOptions options)
     {
         int first = 2;
-        while (first < call.Count && AddOptionOf(call.OptionAt(first)) is { } option)
+        while (first < context.Count && AddOptionOf(context.OptionAt(first)) is { } option)
         {
             options |= option;
             first++;
         }
 
-        Call.RequireSyntax(first < call.Count && (call.Count - first) % 2 == 0);
-        Call.Require(
+        CommandContext.RequireSyntax(first < context.Count && (context.Count - first) % 2 == 0);
+        CommandContext.Require(
             !options.HasFlag(AddOptions.OnlyNew | AddOptions.OnlyExisting),
             "ERR XX and NX options at the same time are not compatible"
         );
         AddOptions exclusive = options & (AddOptions.OnlyNew | AddOptions.OnlyGreater | AddOptions.OnlyLess);
-        Call.Require(
+        CommandContext.Require(
             int.PopCount((int)exclusive) <= 1,
             "ERR GT, LT, and/or NX options at the same time are not compatible"
         );
-        Call.Require(
-            !options.HasFlag(AddOptions.Increments) || call.Count == first + 2,
+        CommandContext.Require(
+            !options.HasFlag(AddOptions.Increments) || context.Count == first + 2,
             "ERR INCR option supports a single increment-element pair"
         );
         return first;
@@ -164,44 +164,44 @@ internal static class SortedSetCommands
         }
 
         double score = options.HasFlag(AddOptions.Increments) ? former.Value + argument : argument;
-        Call.Require(!double.IsNaN(score), "ERR resulting score is not a number (NaN)");
+        CommandContext.Require(!double.IsNaN(score), "ERR resulting score is not a number (NaN)");
         bool isTooLow = options.HasFlag(AddOptions.OnlyGreater) && score <= former;
         bool isTooHigh = options.HasFlag(AddOptions.OnlyLess) && score >= former;
         return isTooLow || isTooHigh ? null : score;
     }
 
-    private static void Remove(Call call)
+    private static void Remove(CommandContext context)
     {
-        SortedSet set = Open(call);
-        call.ApplyToEach(first: 2, name => set.Remove(name));
+        SortedSet set = Open(context);
+        context.ApplyToEach(first: 2, name => set.Remove(name));
         set.Save();
     }
 
-    private static void Pop(Call call, Side side)
+    private static void Pop(CommandContext context, Side side)
     {
-        long? count = ReadPopCount(call);
-        List<Member> taken = Take(call.Open(), side, count ?? 1);
+        long? count = ReadPopCount(context);
+        List<Member> taken = Take(context.Open(), side, count ?? 1);
         if (count is null && taken is [Member only])
         {
-            WriteAsArray(call, only);
+            WriteAsArray(context, only);
         }
         else
         {
-            WriteMembers(call, taken.Count, taken, hasScores: true);
+            WriteMembers(context, taken.Count, taken, hasScores: true);
         }
     }
 
-    private static void PopFromFirstSet(Call call) => PopManyFromFirst(call, "MIN", "MAX", PopMany);
+    private static void PopFromFirstSet(CommandContext context) => PopManyFromFirst(context, "MIN", "MAX", PopMany);
 
-    private static void PopOne(Call call, Collection collection, Side side, long count) =>
-        WriteWithScore(call, Take(collection, side, count)[0]);
+    private static void PopOne(CommandContext context, Collection collection, Side side, long count) =>
+        WriteWithScore(context, Take(collection, side, count)[0]);
 
     // Unlike other replies, this one has nested pairs in RESP2 too.
-    private static void PopMany(Call call, Collection collection, Side side, long count)
+    private static void PopMany(CommandContext context, Collection collection, Side side, long count)
     {
         List<Member> taken = Take(collection, side, count);
-        call.Reply.Array(taken.Count);
-        taken.ForEach(member => WriteAsArray(call, member));
+        context.Reply.Array(taken.Count);
+        taken.ForEach(member => WriteAsArray(context, member));
     }
 
     // Removes up to so many members from a side, saves the set, and returns them.
@@ -215,56 +215,56 @@ internal static class SortedSetCommands
         return taken;
     }
 
-    private static void GetScores(Call call)
+    private static void GetScores(CommandContext context)
     {
-        SortedSet set = Open(call);
-        call.Reply.Array(call.Count - 2);
-        for (int i = 2; i < call.Count; i++)
+        SortedSet set = Open(context);
+        context.Reply.Array(context.Count - 2);
+        for (int i = 2; i < context.Count; i++)
         {
-            WriteScore(call, set.ScoreOf(call[i]));
+            WriteScore(context, set.ScoreOf(context[i]));
         }
     }
 
-    private static void GetRank(Call call, Side side)
+    private static void GetRank(CommandContext context, Side side)
     {
-        call.RequireArity(call.Count <= 4);
-        bool hasScore = call.Count == 4;
-        Call.RequireSyntax(!hasScore || call.OptionAt(3) == "WITHSCORE");
-        SortedSet set = Open(call);
-        if (set.ScoreOf(call[2]) is not { } score)
+        context.RequireArity(context.Count <= 4);
+        bool hasScore = context.Count == 4;
+        CommandContext.RequireSyntax(!hasScore || context.OptionAt(3) == "WITHSCORE");
+        SortedSet set = Open(context);
+        if (set.ScoreOf(context[2]) is not { } score)
         {
-            Action writeNull = hasScore ? call.Reply.NullArray : call.Reply.Null;
+            Action writeNull = hasScore ? context.Reply.NullArray : context.Reply.Null;
             writeNull();
             return;
         }
 
-        long position = side.RankOf(set.RankOf(score, call[2]), set.Count);
+        long position = side.RankOf(set.RankOf(score, context[2]), set.Count);
         if (!hasScore)
         {
-            call.Reply.Integer(position);
+            context.Reply.Integer(position);
             return;
         }
 
-        call.Reply.Array(2);
-        call.Reply.Integer(position);
-        call.Reply.Double(score);
+        context.Reply.Array(2);
+        context.Reply.Integer(position);
+        context.Reply.Double(score);
     }
 
-    private static void Draw(Call call)
+    private static void Draw(CommandContext context)
     {
-        var draw = RandomDraw.Read(call, "WITHSCORES");
-        SortedSet set = Open(call);
-        draw.Reply(call, set.Count, rank => WriteMember(call, set[rank], draw.HasValues));
+        var draw = RandomSample.Read(context, "WITHSCORES");
+        SortedSet set = Open(context);
+        draw.Reply(context, set.Count, rank => WriteMember(context, set[rank], draw.HasValues));
     }
 
     // The result is a new sorted set in memory, so no long sort is needed. Only the commands with STORE save it.
-    private static void Combine(Call call, SetOperation operation)
+    private static void Combine(CommandContext context, SetOperation operation)
     {
-        SetAlgebra inputs = OpenInputs(call);
+        SetAlgebra inputs = OpenInputs(context);
         bool hasScores = false;
-        for (int i = 2 + call.KeyCount; i < call.Count; i++)
+        for (int i = 2 + context.KeyCount; i < context.Count; i++)
         {
-            switch (call.OptionAt(i))
+            switch (context.OptionAt(i))
             {
                 case "WEIGHTS" when operation != SetOperation.Difference:
                     i += inputs.ReadWeights(i + 1);
@@ -273,7 +273,7 @@ internal static class SortedSetCommands
                     i++;
                     inputs.ReadAggregate(i);
                     break;
-                case "WITHSCORES" when !call.Info.MayWrite:
+                case "WITHSCORES" when !context.Spec.MayWrite:
                     hasScores = true;
                     break;
                 default:
@@ -281,7 +281,7 @@ internal static class SortedSetCommands
             }
         }
 
-        Collection result = call.Create();
+        Collection result = context.Create();
         var set = new SortedSet(result);
         foreach (Member member in inputs.Apply(operation))
         {
@@ -289,60 +289,60 @@ internal static class SortedSetCommands
             set.Set(member.Name.Span, total is null ? member.Score : inputs.Aggregate(total.Value, member.Score));
         }
 
-        if (call.Info.MayWrite)
+        if (context.Spec.MayWrite)
         {
-            Store(call, result);
+            Store(context, result);
         }
         else
         {
-            WriteMembers(call, set.Count, set.Read(rank: 0, set.Count), hasScores);
+            WriteMembers(context, set.Count, set.Read(rank: 0, set.Count), hasScores);
         }
     }
 
-    private static void CountIntersection(Call call) =>
-        call.Reply.Integer(OpenInputs(call).CountIntersection(SetAlgebra.ReadLimit(call)));
+    private static void CountIntersection(CommandContext context) =>
+        context.Reply.Integer(OpenInputs(context).CountIntersection(SetAlgebra.ReadLimit(context)));
 
-    private static SetAlgebra OpenInputs(Call call)
+    private static SetAlgebra OpenInputs(CommandContext context)
     {
-        long keyCount = call.IntegerAt(call.Info.Keys.CountAt);
-        Call.Require(keyCount > 0, $"ERR at least 1 input key is needed for '{call.Info.Name}' command");
-        Call.RequireSyntax(keyCount == SetAlgebra.KeysOf(call).Length);
-        return new SetAlgebra(call);
+        long keyCount = context.IntegerAt(context.Spec.Keys.CountAt);
+        CommandContext.Require(keyCount > 0, $"ERR at least 1 input key is needed for '{context.Spec.Name}' command");
+        CommandContext.RequireSyntax(keyCount == SetAlgebra.KeysOf(context).Length);
+        return new SetAlgebra(context);
     }
 
-    private static void WriteScore(Call call, double? score)
+    private static void WriteScore(CommandContext context, double? score)
     {
         if (score is null)
         {
-            call.Reply.Null();
+            context.Reply.Null();
         }
         else
         {
-            call.Reply.Double(score.Value);
+            context.Reply.Double(score.Value);
         }
     }
 
-    private static void WriteMember(Call call, Member member, bool hasScore)
+    private static void WriteMember(CommandContext context, Member member, bool hasScore)
     {
         if (!hasScore)
         {
-            call.Reply.Bulk(member.Name.Span);
+            context.Reply.Bulk(member.Name.Span);
             return;
         }
 
-        call.Reply.Pair();
-        WriteWithScore(call, member);
+        context.Reply.Pair();
+        WriteWithScore(context, member);
     }
 
-    private static void WriteAsArray(Call call, Member member)
+    private static void WriteAsArray(CommandContext context, Member member)
     {
-        call.Reply.Array(2);
-        WriteWithScore(call, member);
+        context.Reply.Array(2);
+        WriteWithScore(context, member);
     }
 
-    private static void WriteWithScore(Call call, Member member)
+    private static void WriteWithScore(CommandContext context, Member member)
     {
-        call.Reply.Bulk(member.Name.Span);
-        call.Reply.Double(member.Score);
+        context.Reply.Bulk(member.Name.Span);
+        context.Reply.Double(member.Score);
     }
 }

@@ -11,20 +11,20 @@ namespace Diststore.Redis.Commands;
 /// </summary>
 internal static class SortedSetRanges
 {
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
-        new("zrange", -4, Read, static call => Get(call)),
-        new("zrangestore", -5, Write | Grows, static call => Get(call), KeySpec.Two),
-        new("zrevrange", -4, Read, static call => Get(call, By.Rank, Side.Right)),
-        new("zrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Left)),
-        new("zrevrangebyscore", -4, Read, static call => Get(call, By.Score, Side.Right)),
-        new("zrangebylex", -4, Read, static call => Get(call, By.Name, Side.Left)),
-        new("zrevrangebylex", -4, Read, static call => Get(call, By.Name, Side.Right)),
-        new("zcount", 4, Read, static call => Count(call, By.Score)),
-        new("zlexcount", 4, Read, static call => Count(call, By.Name)),
-        new("zremrangebyrank", 4, Write | Removes, static call => Remove(call, By.Rank)),
-        new("zremrangebyscore", 4, Write | Removes, static call => Remove(call, By.Score)),
-        new("zremrangebylex", 4, Write | Removes, static call => Remove(call, By.Name)),
+        new("zrange", -4, Read, static context => Get(context)),
+        new("zrangestore", -5, Write | Grows, static context => Get(context), KeySpec.Two),
+        new("zrevrange", -4, Read, static context => Get(context, By.Rank, Side.Right)),
+        new("zrangebyscore", -4, Read, static context => Get(context, By.Score, Side.Left)),
+        new("zrevrangebyscore", -4, Read, static context => Get(context, By.Score, Side.Right)),
+        new("zrangebylex", -4, Read, static context => Get(context, By.Name, Side.Left)),
+        new("zrevrangebylex", -4, Read, static context => Get(context, By.Name, Side.Right)),
+        new("zcount", 4, Read, static context => Count(context, By.Score)),
+        new("zlexcount", 4, Read, static context => Count(context, By.Name)),
+        new("zremrangebyrank", 4, Write | Removes, static context => Remove(context, By.Rank)),
+        new("zremrangebyscore", 4, Write | Removes, static context => Remove(context, By.Score)),
+        new("zremrangebylex", 4, Write | Removes, static context => Remove(context, By.Name)),
     ];
 
     // Returns the number of members to the left of a bound.
@@ -42,22 +42,22 @@ internal static class SortedSetRanges
         set.Read(side.RankOf(positions.First, set.Count), positions.Count, side == Side.Right);
 
     // The older commands have the kind of bounds and the side in their name. ZRANGE leaves both to its options.
-    private static void Get(Call call, By? by = null, Side? side = null)
+    private static void Get(CommandContext context, By? by = null, Side? side = null)
     {
         const long NoLimit = -1;
         bool hasScores = false;
         long offset = 0;
         long limit = NoLimit;
-        for (int i = call.KeyCount + 3; i < call.Count; i++)
+        for (int i = context.KeyCount + 3; i < context.Count; i++)
         {
-            switch (call.OptionAt(i))
+            switch (context.OptionAt(i))
             {
-                case "WITHSCORES" when !call.Info.MayWrite:
+                case "WITHSCORES" when !context.Spec.MayWrite:
                     hasScores = true;
                     break;
-                case "LIMIT" when i + 2 < call.Count:
-                    offset = call.IntegerAt(i + 1);
-                    limit = call.IntegerAt(i + 2);
+                case "LIMIT" when i + 2 < context.Count:
+                    offset = context.IntegerAt(i + 1);
+                    limit = context.IntegerAt(i + 2);
                     i += 2;
                     break;
                 case "REV" when side is null:
@@ -76,74 +76,75 @@ internal static class SortedSetRanges
 
         by ??= By.Rank;
         side ??= Side.Left;
-        Call.Require(
+        CommandContext.Require(
             by != By.Rank || limit == NoLimit,
             "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
         );
-        Call.Require(
+        CommandContext.Require(
             by != By.Name || !hasScores,
             "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
         );
-        RankRange positions = Find(call, by.Value, side.Value, out SortedSet set);
+        RankRange positions = Find(context, by.Value, side.Value, out SortedSet set);
         if (by != By.Rank)
         {
             positions = Limit(positions, offset, limit);
         }
 
         IEnumerable<Member> members = ReadFrom(set, side.Value, positions);
-        if (call.Info.MayWrite)
+        if (context.Spec.MayWrite)
         {
-            Store(call, members);
+            Store(context, members);
         }
         else
         {
-            SortedSetCommands.WriteMembers(call, positions.Count, members, hasScores);
+            SortedSetCommands.WriteMembers(context, positions.Count, members, hasScores);
         }
     }
 
-    private static void Store(Call call, IEnumerable<Member> members)
+    private static void Store(CommandContext context, IEnumerable<Member> members)
     {
-        Collection target = call.Create();
+        Collection target = context.Create();
         var set = new SortedSet(target);
         foreach (Member member in members)
         {
             set.Set(member.Name.Span, member.Score);
         }
 
-        CollectionCommands.Store(call, target);
+        CollectionCommands.Store(context, target);
     }
 
-    private static void Count(Call call, By by) => call.Reply.Integer(Find(call, by, Side.Left, out _).Count);
+    private static void Count(CommandContext context, By by) =>
+        context.Reply.Integer(Find(context, by, Side.Left, out _).Count);
 
-    private static void Remove(Call call, By by)
+    private static void Remove(CommandContext context, By by)
     {
-        RankRange ranks = Find(call, by, Side.Left, out SortedSet set);
+        RankRange ranks = Find(context, by, Side.Left, out SortedSet set);
         set.Remove(ranks.First, ranks.Count);
         set.Save();
-        call.Reply.Integer(ranks.Count);
+        context.Reply.Integer(ranks.Count);
     }
 
     // Opens the last key, and returns the positions between the two bounds behind it, counted from a side.
-    private static RankRange Find(Call call, By by, Side side, out SortedSet set)
+    private static RankRange Find(CommandContext context, By by, Side side, out SortedSet set)
     {
-        int startAt = call.KeyCount + 1;
+        int startAt = context.KeyCount + 1;
         if (by == By.Rank)
         {
-            long start = call.IntegerAt(startAt);
-            long stop = call.IntegerAt(startAt + 1);
-            set = Open(call);
+            long start = context.IntegerAt(startAt);
+            long stop = context.IntegerAt(startAt + 1);
+            set = Open(context);
             return RankRange.Of(start, stop, set.Count);
         }
 
         // From the right side, the upper bound comes first.
         Func<byte[], Side, Bound> readBound = by == By.Score ? ReadScoreBound : ReadNameBound;
-        Bound lower = readBound(call[side == Side.Left ? startAt : startAt + 1], Side.Left);
-        Bound upper = readBound(call[side == Side.Left ? startAt + 1 : startAt], Side.Right);
-        set = Open(call);
+        Bound lower = readBound(context[side == Side.Left ? startAt : startAt + 1], Side.Left);
+        Bound upper = readBound(context[side == Side.Left ? startAt + 1 : startAt], Side.Right);
+        set = Open(context);
         return side.RanksOf(RankRange.Between(lower(set), upper(set)), set.Count);
     }
 
-    private static SortedSet Open(Call call) => new(call.Open(^1));
+    private static SortedSet Open(CommandContext context) => new(context.Open(^1));
 
     // A negative offset leaves nothing, and a negative limit leaves all the rest.
     private static RankRange Limit(RankRange positions, long offset, long limit)
@@ -169,7 +170,7 @@ internal static class SortedSetRanges
         {
             const NumberStyles Styles = NumberStyles.Float & ~NumberStyles.AllowTrailingWhite;
             bool isNumber = double.TryParse(text, Styles, CultureInfo.InvariantCulture, out score);
-            Call.Require(isNumber && !double.IsNaN(score), "ERR min or max is not a float");
+            CommandContext.Require(isNumber && !double.IsNaN(score), "ERR min or max is not a float");
         }
 
         return set => set.RankOf(score, IsEqualToTheLeft(side, isExcluded));

@@ -4,49 +4,49 @@ using Diststore.Redis.Types;
 namespace Diststore.Redis.Commands;
 
 /// <summary>XCLAIM and XAUTOCLAIM, which give pending entries to another consumer.</summary>
-internal sealed class StreamClaim(Call call)
+internal sealed class StreamClaim(CommandContext context)
 {
     private const int FirstIdAt = 5;
     private const int DefaultCount = 100;
     private const int AttemptsPerEntry = 10;
 
-    private readonly int _replyStart = call.Reply.Length;
-    private readonly long _minIdleMilliseconds = call.IntegerAt(
+    private readonly int _replyStart = context.Reply.Length;
+    private readonly long _minIdleMilliseconds = context.IntegerAt(
         4,
-        $"ERR Invalid min-idle-time argument for {call.Info.Name.ToUpperInvariant()}"
+        $"ERR Invalid min-idle-time argument for {context.Spec.Name.ToUpperInvariant()}"
     );
-    private readonly List<StreamRow> _deleted = []; // were pending, but have left the stream
+    private readonly List<StreamRecord> _deleted = []; // were pending, but have left the stream
     private int _claimedCount;
-    private long _deliveryTime = call.Now;
-    private long _deliveries = StreamRow.Unknown;
+    private long _deliveryTime = context.Now;
+    private long _deliveries = StreamRecord.Unknown;
     private bool _isForced;
     private bool _omitsFields;
 
     /// <summary>XCLAIM.</summary>
-    public static void ClaimIds(Call call)
+    public static void ClaimIds(CommandContext context)
     {
-        ConsumerGroup group = call.OpenGroup();
-        new StreamClaim(call).ClaimIds(group);
+        ConsumerGroup group = context.OpenGroup();
+        new StreamClaim(context).ClaimIds(group);
     }
 
     /// <summary>XAUTOCLAIM.</summary>
-    public static void ClaimRange(Call call) => new StreamClaim(call).ClaimRange();
+    public static void ClaimRange(CommandContext context) => new StreamClaim(context).ClaimRange();
 
     private void ClaimIds(ConsumerGroup group)
     {
         int optionsAt = FirstIdAt;
-        while (optionsAt < call.Count && StreamArguments.ParseId(call[optionsAt]) is not null)
+        while (optionsAt < context.Count && StreamArguments.ParseId(context[optionsAt]) is not null)
         {
             optionsAt++;
         }
 
         // Saving would fail too, but only after all the copies of the names were in memory.
-        long nameBytes = (long)(optionsAt - FirstIdAt) * (group.Name.Length + call[3].Length);
-        Call.Require(nameBytes <= KeySpace.MaxWrittenBytes, "ERR too many IDs for names of this length");
+        long nameBytes = (long)(optionsAt - FirstIdAt) * (group.Name.Length + context[3].Length);
+        CommandContext.Require(nameBytes <= KeySpace.MaxWrittenBytes, "ERR too many IDs for names of this length");
         ReadOptions(group, optionsAt);
         for (int i = FirstIdAt; i < optionsAt; i++)
         {
-            Claim(group, call.IdAt(i).ToBytes());
+            Claim(group, context.IdAt(i).ToBytes());
         }
 
         Finish(group);
@@ -54,9 +54,9 @@ internal sealed class StreamClaim(Call call)
 
     private void ReadOptions(ConsumerGroup group, int first)
     {
-        for (int i = first; i < call.Count; i++)
+        for (int i = first; i < context.Count; i++)
         {
-            string option = call.OptionAt(i);
+            string option = context.OptionAt(i);
             if (option is "FORCE" or "JUSTID")
             {
                 _isForced |= option == "FORCE";
@@ -64,16 +64,16 @@ internal sealed class StreamClaim(Call call)
                 continue;
             }
 
-            bool isKnown = option is "IDLE" or "TIME" or "RETRYCOUNT" or "LASTID" && i + 1 < call.Count;
-            Call.Require(isKnown, $"ERR Unrecognized XCLAIM option '{call.TextAt(i)}'");
+            bool isKnown = option is "IDLE" or "TIME" or "RETRYCOUNT" or "LASTID" && i + 1 < context.Count;
+            CommandContext.Require(isKnown, $"ERR Unrecognized XCLAIM option '{context.TextAt(i)}'");
             i++;
             if (option == "LASTID")
             {
-                group.LastId = UInt128.Max(group.LastId, call.IdAt(i));
+                group.LastId = UInt128.Max(group.LastId, context.IdAt(i));
                 continue;
             }
 
-            long number = call.IntegerAt(i, $"ERR Invalid {option} option argument for XCLAIM");
+            long number = context.IntegerAt(i, $"ERR Invalid {option} option argument for XCLAIM");
             if (option == "RETRYCOUNT")
             {
                 _deliveries = number;
@@ -81,33 +81,33 @@ internal sealed class StreamClaim(Call call)
             }
 
             // The client's clock can differ from ours, so an impossible time is no error.
-            long time = option == "IDLE" ? call.Now - number : number;
-            _deliveryTime = time < 0 ? call.Now : Math.Min(time, call.Now);
+            long time = option == "IDLE" ? context.Now - number : number;
+            _deliveryTime = time < 0 ? context.Now : Math.Min(time, context.Now);
         }
     }
 
     private void ClaimRange()
     {
-        const string NoCount = "ERR COUNT must be > 0";
-        UInt128 start = call.StartAt(FirstIdAt);
+        const string InvalidCount = "ERR COUNT must be > 0";
+        UInt128 start = context.StartAt(FirstIdAt);
         long count = DefaultCount;
-        for (int i = FirstIdAt + 1; i < call.Count; i++)
+        for (int i = FirstIdAt + 1; i < context.Count; i++)
         {
-            if (call.OptionAt(i) == "JUSTID")
+            if (context.OptionAt(i) == "JUSTID")
             {
                 _omitsFields = true;
                 continue;
             }
 
-            Call.RequireSyntax(call.OptionAt(i) == "COUNT");
+            CommandContext.RequireSyntax(context.OptionAt(i) == "COUNT");
             i++;
-            count = call.IntegerAt(i, NoCount, min: 1);
-            Call.Require(count <= long.MaxValue / StreamIds.Bytes, NoCount);
+            count = context.IntegerAt(i, InvalidCount, min: 1);
+            CommandContext.Require(count <= long.MaxValue / StreamIds.Bytes, InvalidCount);
         }
 
-        ConsumerGroup group = call.OpenGroup();
-        StreamRow? next = group.Pending.Between(start, UInt128.MaxValue).FirstOrDefault();
-        long attempts = Math.Min(count * AttemptsPerEntry, group.MaxDeliveriesTo(call[3]));
+        ConsumerGroup group = context.OpenGroup();
+        StreamRecord? next = group.Pending.Between(start, UInt128.MaxValue).FirstOrDefault();
+        long attempts = Math.Min(count * AttemptsPerEntry, group.MaxDeliveriesTo(context[3]));
         for (; next is not null && attempts > 0 && HasRoom(count); attempts--)
         {
             Claim(group, next.Name);
@@ -115,20 +115,20 @@ internal sealed class StreamClaim(Call call)
         }
 
         Finish(group);
-        call.Reply.Rows(_deleted, pending => call.Reply.Id(pending.Id));
-        call.Reply.InsertAt(_replyStart, () =>
+        context.Reply.Records(_deleted, pending => context.Reply.Id(pending.Id));
+        context.Reply.InsertAt(_replyStart, () =>
         {
-            call.Reply.Array(3);
-            call.Reply.Id(next?.Id ?? 0);
+            context.Reply.Array(3);
+            context.Reply.Id(next?.Id ?? 0);
         });
     }
 
     private bool HasRoom(long count) =>
-        _claimedCount + _deleted.Count < count && call.Reply.Length - _replyStart < StreamReads.FullReplyBytes;
+        _claimedCount + _deleted.Count < count && context.Reply.Length - _replyStart < StreamReads.FullReplyBytes;
 
     private void Claim(ConsumerGroup group, ReadOnlyMemory<byte> id)
     {
-        StreamRow? pending = group.Pending.Find(id);
+        StreamRecord? pending = group.Pending.Find(id);
         if (!group.Stream.Entries.Has(id))
         {
             if (group.Acknowledge(id))
@@ -139,28 +139,28 @@ internal sealed class StreamClaim(Call call)
             return;
         }
 
-        if (pending is null ? !_isForced : Math.Max(0, call.Now - pending.Time) < _minIdleMilliseconds)
+        if (pending is null ? !_isForced : Math.Max(0, context.Now - pending.Time) < _minIdleMilliseconds)
         {
             return;
         }
 
         long deliveries = (pending?.Count ?? 1) + (_omitsFields ? 0 : 1);
-        group.Assign(id, call[3], _deliveries >= 0 ? _deliveries : deliveries, _deliveryTime);
+        group.Assign(id, context[3], _deliveries >= 0 ? _deliveries : deliveries, _deliveryTime);
         _claimedCount++;
         if (_omitsFields)
         {
-            call.Reply.Id(StreamIds.Read(id));
+            context.Reply.Id(StreamIds.Read(id));
         }
         else
         {
-            call.Reply.Entry(group.Stream.Entries.Find(id));
+            context.Reply.Entry(group.Stream.Entries.Find(id));
         }
     }
 
     private void Finish(ConsumerGroup group)
     {
-        group.NoteAttempt(call[3], call.Now, isActive: _claimedCount > 0);
+        group.TouchConsumer(context[3], context.Now, isActive: _claimedCount > 0);
         group.Save();
-        call.Reply.InsertAt(_replyStart, () => call.Reply.Array(_claimedCount));
+        context.Reply.InsertAt(_replyStart, () => context.Reply.Array(_claimedCount));
     }
 }

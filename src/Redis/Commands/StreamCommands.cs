@@ -9,12 +9,12 @@ internal static class StreamCommands
 {
     // A delivery counts as a removal: its reply must not be lost, and a full store must not refuse it. XGROUP is not
     // refused either, because workers send it when they start.
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("xadd", -5, Write | Grows, Add),
-        CollectionCommands.CountRow("xlen"),
-        new("xrange", -4, Read, static call => GetRange(call, startAt: 2, endAt: 3)),
-        new("xrevrange", -4, Read, static call => GetRange(call, startAt: 3, endAt: 2)),
+        CollectionCommands.LengthSpec("xlen"),
+        new("xrange", -4, Read, static context => GetRange(context, startAt: 2, endAt: 3)),
+        new("xrevrange", -4, Read, static context => GetRange(context, startAt: 3, endAt: 2)),
         new("xdel", -3, Write | Removes, Delete),
         new("xtrim", -4, Write | Removes, Trim),
         new("xsetid", -3, Write | Grows, SetLastId),
@@ -32,12 +32,12 @@ internal static class StreamCommands
     ];
 
     // Each subcommand but HELP has a key behind its name.
-    private static IEnumerable<CommandInfo> WithSubcommands(string name, CommandInfo[] subcommands)
+    private static IEnumerable<DataCommandSpec> WithSubcommands(string name, DataCommandSpec[] subcommands)
     {
-        string help = $"The subcommands are: {string.Join(", ", subcommands.Select(static row => row.Name))}";
+        string help = $"The subcommands are: {string.Join(", ", subcommands.Select(static spec => spec.Name))}";
         return subcommands
-            .Select(row => row with { Name = $"{name}|{row.Name}", Keys = KeySpec.Second })
-            .Append(new($"{name}|help", 2, Read, call => WriteHelp(call.Reply, help), KeySpec.None));
+            .Select(spec => spec with { Name = $"{name}|{spec.Name}", Keys = KeySpec.Second })
+            .Append(new($"{name}|help", 2, Read, context => WriteHelp(context.Reply, help), KeySpec.None));
     }
 
     private static void WriteHelp(RespWriter reply, string line)
@@ -46,26 +46,26 @@ internal static class StreamCommands
         reply.Status(line);
     }
 
-    private static void Add(Call call)
+    private static void Add(CommandContext context)
     {
-        var trim = new StreamTrim(call);
+        var trim = new StreamTrim(context);
         int fieldsAt = trim.End + 1;
-        (UInt128 minId, UInt128 maxId) = ReadNewIds(call, trim.End);
-        call.RequireArity(call.Count > fieldsAt && (call.Count - fieldsAt) % 2 == 0);
-        Call.Require(maxId > 0, "ERR The ID specified in XADD must be greater than 0-0");
-        EntryStream stream = call.OpenStream();
+        (UInt128 minId, UInt128 maxId) = ReadNewIds(context, trim.End);
+        context.RequireArity(context.Count > fieldsAt && (context.Count - fieldsAt) % 2 == 0);
+        CommandContext.Require(maxId > 0, "ERR The ID specified in XADD must be greater than 0-0");
+        EntryStream stream = context.OpenStream();
         if (!stream.Exists && trim.MustExist)
         {
-            call.Reply.Null();
+            context.Reply.Null();
             return;
         }
 
         UInt128 lastId = stream.LastId;
-        Call.Require(
+        CommandContext.Require(
             lastId < UInt128.MaxValue,
             "ERR The stream has exhausted the last possible ID, unable to add more items"
         );
-        Call.Require(
+        CommandContext.Require(
             lastId < maxId,
             "ERR The ID specified in XADD is equal or smaller than the target stream top item"
         );
@@ -73,96 +73,99 @@ internal static class StreamCommands
         // So ids never go back, whatever the clock of a new primary says.
         UInt128 id = UInt128.Max(minId, lastId + 1);
         stream.Create();
-        stream.Entries.Set(new StreamRow(id.ToBytes(), [.. call.Arguments[fieldsAt..]]));
+        stream.Entries.Set(new StreamRecord(id.ToBytes(), [.. context.Arguments[fieldsAt..]]));
         trim.Apply(stream);
         stream.Save();
-        call.Reply.Id(id);
+        context.Reply.Id(id);
     }
 
     // Returns the ids that the new entry may get. A star stands for the whole id, or for its sequence.
-    private static (UInt128 Min, UInt128 Max) ReadNewIds(Call call, int index)
+    private static (UInt128 Min, UInt128 Max) ReadNewIds(CommandContext context, int index)
     {
-        switch (index < call.Count ? call.TextAt(index) : "*")
+        switch (index < context.Count ? context.TextAt(index) : "*")
         {
             case "*":
-                return (new UInt128((ulong)call.Now, 0), UInt128.MaxValue);
+                return (new UInt128((ulong)context.Now, 0), UInt128.MaxValue);
             case [.., '-', '*']:
-                UInt128 first = StreamArguments.ReadId([.. call[index][..^1], (byte)'0']);
+                UInt128 first = StreamArguments.ReadId([.. context[index][..^1], (byte)'0']);
                 return (first, first + ulong.MaxValue);
             default:
-                return (call.IdAt(index), call.IdAt(index));
+                return (context.IdAt(index), context.IdAt(index));
         }
     }
 
-    private static void GetRange(Call call, int startAt, int endAt)
+    private static void GetRange(CommandContext context, int startAt, int endAt)
     {
-        UInt128 start = call.StartAt(startAt);
-        UInt128 end = call.EndAt(endAt);
+        UInt128 start = context.StartAt(startAt);
+        UInt128 end = context.EndAt(endAt);
         int count = int.MaxValue;
-        for (int i = 4; i < call.Count; i += 2)
+        for (int i = 4; i < context.Count; i += 2)
         {
-            Call.RequireSyntax(call.OptionAt(i) == "COUNT");
-            count = int.CreateSaturating(call.IntegerAt(i + 1));
+            CommandContext.RequireSyntax(context.OptionAt(i) == "COUNT");
+            count = int.CreateSaturating(context.IntegerAt(i + 1));
         }
 
-        EntryStream stream = call.OpenStream();
+        EntryStream stream = context.OpenStream();
         if (stream.Exists && count <= 0)
         {
-            call.Reply.NullArray();
+            context.Reply.NullArray();
             return;
         }
 
-        call.Reply.Rows(stream.Entries.Between(start, end, isBackward: endAt < startAt).Take(count), call.Reply.Entry);
+        context.Reply.Records(
+            stream.Entries.Between(start, end, isBackward: endAt < startAt).Take(count),
+            context.Reply.Entry
+        );
     }
 
-    private static void Delete(Call call)
+    private static void Delete(CommandContext context)
     {
-        EntryStream stream = call.OpenStream();
-        call.ApplyToEach(first: 2, id => stream.Exists && stream.Delete(StreamArguments.ReadId(id)));
+        EntryStream stream = context.OpenStream();
+        context.ApplyToEach(first: 2, id => stream.Exists && stream.Delete(StreamArguments.ReadId(id)));
         stream.Save();
     }
 
-    private static void Trim(Call call)
+    private static void Trim(CommandContext context)
     {
-        var trim = new StreamTrim(call);
-        Call.RequireSyntax(trim.End == call.Count && trim.HasStrategy && !trim.MustExist);
-        EntryStream stream = call.OpenStream();
-        call.Reply.Integer(trim.Apply(stream));
+        var trim = new StreamTrim(context);
+        CommandContext.RequireSyntax(trim.End == context.Count && trim.HasStrategy && !trim.MustExist);
+        EntryStream stream = context.OpenStream();
+        context.Reply.Integer(trim.Apply(stream));
         stream.Save();
     }
 
-    private static void SetLastId(Call call)
+    private static void SetLastId(CommandContext context)
     {
         const string Smaller = "ERR The ID specified in XSETID is smaller than";
-        UInt128 id = call.IdAt(2);
+        UInt128 id = context.IdAt(2);
         UInt128 maxDeletedId = 0;
         long? addedCount = null;
-        for (int i = 3; i < call.Count; i += 2)
+        for (int i = 3; i < context.Count; i += 2)
         {
-            if (call.OptionAt(i) == "ENTRIESADDED")
+            if (context.OptionAt(i) == "ENTRIESADDED")
             {
-                addedCount = call.IntegerAt(i + 1);
-                Call.Require(addedCount >= 0, "ERR entries_added must be positive");
+                addedCount = context.IntegerAt(i + 1);
+                CommandContext.Require(addedCount >= 0, "ERR entries_added must be positive");
             }
             else
             {
-                Call.RequireSyntax(call.OptionAt(i) == "MAXDELETEDID");
-                maxDeletedId = call.IdAt(i + 1);
-                Call.Require(id >= maxDeletedId, $"{Smaller} the provided max_deleted_entry_id");
+                CommandContext.RequireSyntax(context.OptionAt(i) == "MAXDELETEDID");
+                maxDeletedId = context.IdAt(i + 1);
+                CommandContext.Require(id >= maxDeletedId, $"{Smaller} the provided max_deleted_entry_id");
             }
         }
 
-        EntryStream stream = call.OpenStream();
+        EntryStream stream = context.OpenStream();
         long removedCount = (addedCount ?? stream.AddedCount) - stream.Length;
-        Call.Require(stream.Exists, "ERR no such key");
-        Call.Require(id >= stream.MaxDeletedId, $"{Smaller} current max_deleted_entry_id");
-        Call.Require(id >= stream.TopId, $"{Smaller} the target stream top item");
-        Call.Require(
+        CommandContext.Require(stream.Exists, "ERR no such key");
+        CommandContext.Require(id >= stream.MaxDeletedId, $"{Smaller} current max_deleted_entry_id");
+        CommandContext.Require(id >= stream.LastEntryId, $"{Smaller} the target stream top item");
+        CommandContext.Require(
             removedCount >= 0,
             "ERR The entries_added specified in XSETID is smaller than the target stream length"
         );
         stream.SetState(id, removedCount, maxDeletedId > 0 ? maxDeletedId : stream.MaxDeletedId);
         stream.Save();
-        call.Reply.Ok();
+        context.Reply.Ok();
     }
 }

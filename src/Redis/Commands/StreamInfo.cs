@@ -9,7 +9,7 @@ internal static class StreamInfo
 {
     private const int DefaultCount = 10;
 
-    public static readonly CommandInfo[] Subcommands =
+    public static readonly DataCommandSpec[] Subcommands =
     [
         new("stream", -3, ReadAtPrimary, DescribeStream),
         new("groups", 3, ReadAtPrimary, DescribeGroups),
@@ -17,30 +17,33 @@ internal static class StreamInfo
     ];
 
     /// <summary>XPENDING: <c>key group [[IDLE time] start end count [consumer]]</c>.</summary>
-    public static void Pending(Call call)
+    public static void Pending(CommandContext context)
     {
-        RespWriter reply = call.Reply;
-        if (call.Count == 3)
+        RespWriter reply = context.Reply;
+        if (context.Count == 3)
         {
-            SummarizePending(reply, call.OpenGroup());
+            SummarizePending(reply, context.OpenGroup());
             return;
         }
 
-        int startAt = call.OptionAt(3) == "IDLE" ? 5 : 3;
-        long minIdle = startAt > 3 ? call.IntegerAt(4) : 0;
-        int count = int.CreateSaturating(call.IntegerAt(startAt + 2));
-        UInt128 start = call.StartAt(startAt);
-        UInt128 end = call.EndAt(startAt + 1);
-        Call.RequireSyntax(call.Count <= startAt + 4);
-        ConsumerGroup group = call.OpenGroup();
-        StreamTable table = call.Count > startAt + 3 ? group.PendingOf(call[startAt + 3]) : group.Pending;
-        reply.Rows(table.Between(start, end).Where(row => Since(call, row.Time) >= minIdle).Take(count), Write);
+        int startAt = context.OptionAt(3) == "IDLE" ? 5 : 3;
+        long minIdle = startAt > 3 ? context.IntegerAt(4) : 0;
+        int count = int.CreateSaturating(context.IntegerAt(startAt + 2));
+        UInt128 start = context.StartAt(startAt);
+        UInt128 end = context.EndAt(startAt + 1);
+        CommandContext.RequireSyntax(context.Count <= startAt + 4);
+        ConsumerGroup group = context.OpenGroup();
+        StreamTable table = context.Count > startAt + 3 ? group.PendingOf(context[startAt + 3]) : group.Pending;
+        reply.Records(
+            table.Between(start, end).Where(record => Since(context, record.Time) >= minIdle).Take(count),
+            Write
+        );
 
-        void Write(StreamRow pending) => WritePending(reply, pending with { Time = Since(call, pending.Time) });
+        void Write(StreamRecord pending) => WritePending(reply, pending with { Time = Since(context, pending.Time) });
     }
 
     // The clock of a new primary can be behind that of the former one.
-    private static long Since(Call call, long time) => Math.Max(0, call.Now - time);
+    private static long Since(CommandContext context, long time) => Math.Max(0, context.Now - time);
 
     private static void SummarizePending(RespWriter reply, ConsumerGroup group)
     {
@@ -56,9 +59,9 @@ internal static class StreamInfo
 
         reply.Id(group.Pending.All.First().Id);
         reply.Id(group.Pending.Between(0, UInt128.MaxValue, isBackward: true).First().Id);
-        reply.Rows(group.Consumers.All.Where(consumer => group.PendingOf(consumer.Name).Count > 0), Write);
+        reply.Records(group.Consumers.All.Where(consumer => group.PendingOf(consumer.Name).Count > 0), Write);
 
-        void Write(StreamRow consumer)
+        void Write(StreamRecord consumer)
         {
             reply.Array(2);
             reply.Bulk(consumer.Name.Span);
@@ -66,7 +69,7 @@ internal static class StreamInfo
         }
     }
 
-    private static void WritePending(RespWriter reply, StreamRow pending)
+    private static void WritePending(RespWriter reply, StreamRecord pending)
     {
         reply.Array(3 + pending.Parts.Count);
         reply.Id(pending.Id);
@@ -75,24 +78,24 @@ internal static class StreamInfo
         reply.Integer(pending.Count);
     }
 
-    private static EntryStream Open(Call call)
+    private static EntryStream Open(CommandContext context)
     {
-        EntryStream stream = call.OpenStream();
-        Call.Require(stream.Exists, "ERR no such key");
+        EntryStream stream = context.OpenStream();
+        CommandContext.Require(stream.Exists, "ERR no such key");
         return stream;
     }
 
-    private static void DescribeStream(Call call)
+    private static void DescribeStream(CommandContext context)
     {
-        EntryStream stream = Open(call);
-        bool isFull = call.Count > 3;
-        bool hasCount = call.Count == 6 && call.OptionAt(4) == "COUNT";
-        Call.RequireSyntax(!isFull || (call.OptionAt(3) == "FULL" && (hasCount || call.Count == 4)));
-        long asked = hasCount ? call.IntegerAt(5) : DefaultCount;
+        EntryStream stream = Open(context);
+        bool isFull = context.Count > 3;
+        bool hasCount = context.Count == 6 && context.OptionAt(4) == "COUNT";
+        CommandContext.RequireSyntax(!isFull || (context.OptionAt(3) == "FULL" && (hasCount || context.Count == 4)));
+        long asked = hasCount ? context.IntegerAt(5) : DefaultCount;
         int count = asked < 0 ? DefaultCount : CollectionCommands.LimitOf(asked);
 
         // Clients expect the two figures of Redis' radix tree. Here each entry is a key, and no such nodes exist.
-        RespWriter reply = call.Reply;
+        RespWriter reply = context.Reply;
         reply.Map(isFull ? 9 : 10);
         reply.Named("length").Integer(stream.Length);
         reply.Named("radix-tree-keys").Integer(stream.Length);
@@ -103,14 +106,14 @@ internal static class StreamInfo
         reply.Named("recorded-first-entry-id").Id(stream.FirstId);
         if (isFull)
         {
-            reply.Named("entries").Rows(stream.Entries.All.Take(count), reply.Entry);
-            reply.Named("groups").Rows(stream.Groups.All, row => WriteInFull(reply, new(stream, row), count));
+            reply.Named("entries").Records(stream.Entries.All.Take(count), reply.Entry);
+            reply.Named("groups").Records(stream.Groups.All, record => WriteInFull(reply, new(stream, record), count));
             return;
         }
 
         reply.Named("groups").Integer(stream.Groups.Count);
         reply.Named("first-entry").Entry(stream.Entries.All.FirstOrDefault());
-        reply.Named("last-entry").Entry(stream.Entries.Find(stream.TopId.ToBytes()));
+        reply.Named("last-entry").Entry(stream.Entries.Find(stream.LastEntryId.ToBytes()));
     }
 
     private static void WriteInFull(RespWriter reply, ConsumerGroup group, int count)
@@ -119,10 +122,10 @@ internal static class StreamInfo
         reply.Named("name").Bulk(group.Name.Span);
         WritePosition(reply, group);
         reply.Named("pel-count").Integer(group.Pending.Count);
-        reply.Named("pending").Rows(group.Pending.All.Take(count), row => WritePending(reply, row));
-        reply.Named("consumers").Rows(group.Consumers.All, Write);
+        reply.Named("pending").Records(group.Pending.All.Take(count), record => WritePending(reply, record));
+        reply.Named("consumers").Records(group.Consumers.All, Write);
 
-        void Write(StreamRow consumer)
+        void Write(StreamRecord consumer)
         {
             StreamTable pending = group.PendingOf(consumer.Name);
             reply.Map(5);
@@ -130,19 +133,21 @@ internal static class StreamInfo
             reply.Named("seen-time").Integer(consumer.Time);
             reply.Named("active-time").Integer(consumer.ActiveTime);
             reply.Named("pel-count").Integer(pending.Count);
-            reply.Named("pending").Rows(pending.All.Take(count), row => WritePending(reply, row with { Parts = [] }));
+            reply
+                .Named("pending")
+                .Records(pending.All.Take(count), record => WritePending(reply, record with { Parts = [] }));
         }
     }
 
-    private static void DescribeGroups(Call call)
+    private static void DescribeGroups(CommandContext context)
     {
-        EntryStream stream = Open(call);
-        RespWriter reply = call.Reply;
-        reply.Rows(stream.Groups.All, Write);
+        EntryStream stream = Open(context);
+        RespWriter reply = context.Reply;
+        reply.Records(stream.Groups.All, Write);
 
-        void Write(StreamRow row)
+        void Write(StreamRecord record)
         {
-            var group = new ConsumerGroup(stream, row);
+            var group = new ConsumerGroup(stream, record);
             reply.Map(6);
             reply.Named("name").Bulk(group.Name.Span);
             reply.Named("consumers").Integer(group.Consumers.Count);
@@ -154,24 +159,26 @@ internal static class StreamInfo
     private static void WritePosition(RespWriter reply, ConsumerGroup group)
     {
         reply.Named("last-delivered-id").Id(group.LastId);
-        reply.Named("entries-read").IntegerOrNull(group.ReadCount == StreamRow.Unknown ? null : group.ReadCount);
+        reply.Named("entries-read").IntegerOrNull(group.ReadCount == StreamRecord.Unknown ? null : group.ReadCount);
         reply.Named("lag").IntegerOrNull(group.Lag);
     }
 
-    private static void DescribeConsumers(Call call)
+    private static void DescribeConsumers(CommandContext context)
     {
-        ConsumerGroup group = call.GroupOf(Open(call));
-        RespWriter reply = call.Reply;
-        reply.Rows(group.Consumers.All, Write);
+        ConsumerGroup group = context.GroupOf(Open(context));
+        RespWriter reply = context.Reply;
+        reply.Records(group.Consumers.All, Write);
 
-        void Write(StreamRow consumer)
+        void Write(StreamRecord consumer)
         {
             long activeTime = consumer.ActiveTime;
             reply.Map(4);
             reply.Named("name").Bulk(consumer.Name.Span);
             reply.Named("pending").Integer(group.PendingOf(consumer.Name).Count);
-            reply.Named("idle").Integer(Since(call, consumer.Time));
-            reply.Named("inactive").Integer(activeTime == StreamRow.Unknown ? activeTime : Since(call, activeTime));
+            reply.Named("idle").Integer(Since(context, consumer.Time));
+            reply
+                .Named("inactive")
+                .Integer(activeTime == StreamRecord.Unknown ? activeTime : Since(context, activeTime));
         }
     }
 }

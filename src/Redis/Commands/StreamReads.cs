@@ -16,39 +16,39 @@ internal sealed class StreamReads
     /// <summary>The length of a reply beyond which each further stream returns only one entry, in bytes.</summary>
     public const int FullReplyBytes = RespWriter.MaxReplyBytes / 4;
 
-    private readonly Call _call;
+    private readonly CommandContext _context;
     private readonly Dictionary<string, int> _options;
     private readonly int _replyStart;
     private readonly int _keysAt;
     private readonly int _count = int.MaxValue;
     private readonly byte[][] _nextArguments;
-    private int _writtenRows; // of all streams so far
+    private int _writtenRecords; // of all streams so far
 
-    private StreamReads(Call call, char newEntriesSign)
+    private StreamReads(CommandContext context, char newEntriesSign)
     {
-        _call = call;
-        _options = FindOptions(call.Arguments);
-        _replyStart = call.Reply.Length;
-        _nextArguments = [.. call.Arguments];
+        _context = context;
+        _options = FindOptions(context.Arguments);
+        _replyStart = context.Reply.Length;
+        _nextArguments = [.. context.Arguments];
         if (_options.TryGetValue("BLOCK", out int timeoutAt))
         {
-            Call.Require(
-                call.Command.Scope is null,
-                $"ERR {call.TextAt(0)} command is not allowed with BLOCK option from scripts"
+            CommandContext.Require(
+                context.Command.Scope is null,
+                $"ERR {context.TextAt(0)} command is not allowed with BLOCK option from scripts"
             );
-            long timeout = call.IntegerAt(timeoutAt, "ERR timeout is not an integer or out of range");
-            Call.Require(timeout >= 0, "ERR timeout is negative");
+            long timeout = context.IntegerAt(timeoutAt, "ERR timeout is not an integer or out of range");
+            CommandContext.Require(timeout >= 0, "ERR timeout is negative");
         }
 
         if (_options.TryGetValue("COUNT", out int countAt))
         {
-            _count = CollectionCommands.LimitOf(Math.Max(0, call.IntegerAt(countAt)));
+            _count = CollectionCommands.LimitOf(Math.Max(0, context.IntegerAt(countAt)));
         }
 
-        Call.RequireSyntax(_options.TryGetValue("STREAMS", out _keysAt) && _keysAt < call.Count);
-        Call.Require(
-            (call.Count - _keysAt) % 2 == 0,
-            $"ERR Unbalanced '{call.Info.Name}' list of streams: "
+        CommandContext.RequireSyntax(_options.TryGetValue("STREAMS", out _keysAt) && _keysAt < context.Count);
+        CommandContext.Require(
+            (context.Count - _keysAt) % 2 == 0,
+            $"ERR Unbalanced '{context.Spec.Name}' list of streams: "
                 + $"for each stream key an ID or '{newEntriesSign}' must be specified."
         );
     }
@@ -61,7 +61,7 @@ internal sealed class StreamReads
             return new KeySpec(first, (arguments.Length - first) / 2);
         });
 
-    private RespWriter Reply => _call.Reply;
+    private RespWriter Reply => _context.Reply;
 
     public static BlockSpec? BlockOf(byte[][] arguments)
     {
@@ -72,16 +72,16 @@ internal sealed class StreamReads
             return null;
         }
 
-        string? line = options.TryGetValue("GROUP", out int at)
+        string? waitQueue = options.TryGetValue("GROUP", out int at)
             ? $"group {Encoding.Latin1.GetString(arguments[at])}"
             : null;
         bool isValid = Numbers.TryParse(arguments[timeoutAt], out long timeout) && timeout >= 0;
-        return isValid ? new BlockSpec(BlockSpec.TimeoutOf(timeout), line) : null;
+        return isValid ? new BlockSpec(BlockSpec.TimeoutOf(timeout), waitQueue) : null;
     }
 
-    public static void Read(Call call)
+    public static void Read(CommandContext context)
     {
-        var reads = new StreamReads(call, '$');
+        var reads = new StreamReads(context, '$');
         if (reads._options.Keys.FirstOrDefault(static option => option is "GROUP" or "NOACK") is { } option)
         {
             throw new CommandException(
@@ -92,10 +92,10 @@ internal sealed class StreamReads
         reads.WriteStreams(reads.WriteEntries);
     }
 
-    public static void ReadGroup(Call call)
+    public static void ReadGroup(CommandContext context)
     {
-        var reads = new StreamReads(call, '>');
-        Call.Require(reads._options.ContainsKey("GROUP"), "ERR Missing GROUP option for XREADGROUP");
+        var reads = new StreamReads(context, '>');
+        CommandContext.Require(reads._options.ContainsKey("GROUP"), "ERR Missing GROUP option for XREADGROUP");
         reads.WriteStreams(reads.Deliver);
     }
 
@@ -106,7 +106,7 @@ internal sealed class StreamReads
         int at = 1;
         while (at < arguments.Length)
         {
-            string option = Call.Option(arguments[at]);
+            string option = CommandContext.Option(arguments[at]);
             positions[option] = at + 1;
             at += option switch
             {
@@ -123,13 +123,13 @@ internal sealed class StreamReads
     // The function gets a key's index and the position of its id. It writes the entries; false omits the stream.
     private void WriteStreams(Func<int, int, bool> write)
     {
-        int keyCount = _call.KeyCount;
+        int keyCount = _context.KeyCount;
         int written = 0;
         for (int i = 0; i < keyCount; i++)
         {
             int start = Reply.Length;
             Reply.Raw(Reply.Protocol == 2 ? "*2\r\n"u8 : []);
-            Reply.Bulk(_call[_keysAt + i]);
+            Reply.Bulk(_context[_keysAt + i]);
             if (write(i, _keysAt + keyCount + i))
             {
                 written++;
@@ -145,7 +145,7 @@ internal sealed class StreamReads
             Action<long> writeHeader = Reply.Protocol == 2 ? Reply.Array : Reply.Map;
             Reply.InsertAt(_replyStart, () => writeHeader(written));
         }
-        else if (!_call.TryBlock(_nextArguments))
+        else if (!_context.TryBlock(_nextArguments))
         {
             Reply.NullArray();
         }
@@ -153,72 +153,72 @@ internal sealed class StreamReads
 
     private bool WriteEntries(int keyIndex, int idAt)
     {
-        if (_call.WaitsDespiteType(keyIndex))
+        if (_context.HasWrongTypeAfterWait(keyIndex))
         {
             return false;
         }
 
-        EntryStream stream = _call.OpenStream(keyIndex);
-        string sign = _call.OptionAt(idAt);
-        Call.Require(
+        EntryStream stream = _context.OpenStream(keyIndex);
+        string sign = _context.OptionAt(idAt);
+        CommandContext.Require(
             sign != ">",
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
         );
-        UInt128 id = sign == "$" ? stream.LastId : _call.IdAt(idAt);
+        UInt128 id = sign == "$" ? stream.LastId : _context.IdAt(idAt);
 
         // Otherwise the next attempt would resolve "$" again, and skip the entries that have woken it.
         _nextArguments[idAt] = Encoding.ASCII.GetBytes(id.ToText());
-        return WriteRows(stream.Entries.After(id).Take(_count), Reply.Entry);
+        return WriteRecords(stream.Entries.After(id).Take(_count), Reply.Entry);
     }
 
     private bool Deliver(int keyIndex, int idAt)
     {
-        EntryStream stream = _call.OpenStream(keyIndex);
+        EntryStream stream = _context.OpenStream(keyIndex);
         int groupAt = _options["GROUP"];
         int keyAt = _keysAt + keyIndex;
-        ConsumerGroup group = stream.FindGroup(_call[groupAt])
-            ?? throw new CommandException($"{_call.NoGroup(keyAt, groupAt)} in XREADGROUP with GROUP option");
-        string sign = _call.OptionAt(idAt);
-        Call.Require(
+        ConsumerGroup group = stream.FindGroup(_context[groupAt])
+            ?? throw new CommandException($"{_context.NoGroup(keyAt, groupAt)} in XREADGROUP with GROUP option");
+        string sign = _context.OptionAt(idAt);
+        CommandContext.Require(
             sign != "$",
             "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer "
                 + "by specifying a proper ID, or use the > ID to get new messages. "
                 + "The $ ID would just return an empty result set."
         );
 
-        byte[] consumer = _call[groupAt + 1];
-        int count = Math.Clamp(group.MaxDeliveriesTo(consumer) - _writtenRows, 1, _count);
+        byte[] consumer = _context[groupAt + 1];
+        int count = Math.Clamp(group.MaxDeliveriesTo(consumer) - _writtenRecords, 1, _count);
         bool isFound = true;
-        group.NoteAttempt(consumer, _call.Now);
+        group.TouchConsumer(consumer, _context.Now);
         if (sign == ">")
         {
-            isFound = WriteRows(stream.Entries.After(group.LastId).Take(count), DeliverNew);
+            isFound = WriteRecords(stream.Entries.After(group.LastId).Take(count), DeliverNew);
         }
         else
         {
-            WriteRows([.. group.PendingOf(consumer).After(_call.IdAt(idAt)).Take(count)], DeliverAgain);
+            WriteRecords([.. group.PendingOf(consumer).After(_context.IdAt(idAt)).Take(count)], DeliverAgain);
         }
 
         group.Save();
         return isFound;
 
-        void DeliverNew(StreamRow entry)
+        void DeliverNew(StreamRecord entry)
         {
             Reply.Entry(entry);
             group.Advance(entry.Id);
             if (!_options.ContainsKey("NOACK"))
             {
-                group.Assign(entry.Name, consumer, deliveries: 1, _call.Now);
-                group.NoteAttempt(consumer, _call.Now, isActive: true);
+                group.Assign(entry.Name, consumer, deliveries: 1, _context.Now);
+                group.TouchConsumer(consumer, _context.Now, isActive: true);
             }
         }
 
-        void DeliverAgain(StreamRow pending)
+        void DeliverAgain(StreamRecord pending)
         {
             if (stream.Entries.Find(pending.Name) is { } entry)
             {
                 Reply.Entry(entry);
-                group.Assign(entry.Name, consumer, pending.Count + 1, _call.Now);
+                group.Assign(entry.Name, consumer, pending.Count + 1, _context.Now);
                 return;
             }
 
@@ -228,12 +228,12 @@ internal sealed class StreamReads
         }
     }
 
-    // Returns whether there was a row.
-    private bool WriteRows(IEnumerable<StreamRow> rows, Action<StreamRow> write)
+    // Returns whether there was a record.
+    private bool WriteRecords(IEnumerable<StreamRecord> records, Action<StreamRecord> write)
     {
-        rows = rows.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < FullReplyBytes);
-        int count = (int)Reply.Rows(rows, write);
-        _writtenRows += count;
+        records = records.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < FullReplyBytes);
+        int count = (int)Reply.Records(records, write);
+        _writtenRecords += count;
         return count > 0;
     }
 }

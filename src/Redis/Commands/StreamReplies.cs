@@ -30,7 +30,7 @@ internal static class StreamReplies
         }
 
         /// <summary>Writes an entry with its fields and values, or a null reply.</summary>
-        public void Entry(StreamRow? entry)
+        public void Entry(StreamRecord? entry)
         {
             if (entry is null)
             {
@@ -45,16 +45,16 @@ internal static class StreamReplies
         }
 
         /// <summary>
-        /// Writes an array and returns its length. The rows are never collected, so the limit of the reply bounds the
-        /// memory.
+        /// Writes an array and returns its length. The records are never collected, so the limit of the reply bounds
+        /// the memory.
         /// </summary>
-        public long Rows(IEnumerable<StreamRow> rows, Action<StreamRow> write)
+        public long Records(IEnumerable<StreamRecord> records, Action<StreamRecord> write)
         {
             int start = reply.Length;
             long count = 0;
-            foreach (StreamRow row in rows)
+            foreach (StreamRecord record in records)
             {
-                write(row);
+                write(record);
                 count++;
             }
 

@@ -11,18 +11,18 @@ internal sealed class StreamTrim
     private bool _isApproximate;
     private long? _limit;
 
-    public StreamTrim(Call call)
+    public StreamTrim(CommandContext context)
     {
-        while (End < call.Count - 1 && TryReadOption(call))
+        while (End < context.Count - 1 && TryReadOption(context))
         {
             End++;
         }
 
-        Call.Require(
+        CommandContext.Require(
             HasStrategy || _limit is null or 0,
             "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
         );
-        Call.Require(
+        CommandContext.Require(
             _isApproximate || _limit is null,
             "ERR syntax error, LIMIT cannot be used without the special ~ option"
         );
@@ -52,25 +52,25 @@ internal sealed class StreamTrim
     }
 
     // Leaves End at the last argument of the option.
-    private bool TryReadOption(Call call)
+    private bool TryReadOption(CommandContext context)
     {
-        switch (call.OptionAt(End))
+        switch (context.OptionAt(End))
         {
             case "MAXLEN":
-                SkipToThreshold(call);
-                long maxLength = call.IntegerAt(End);
-                Call.Require(maxLength >= 0, "ERR The MAXLEN argument must be >= 0.");
+                SkipToThreshold(context);
+                long maxLength = context.IntegerAt(End);
+                CommandContext.Require(maxLength >= 0, "ERR The MAXLEN argument must be >= 0.");
                 _countExcess = stream => stream.Length - maxLength;
                 return true;
             case "MINID":
-                SkipToThreshold(call);
-                UInt128 minId = call.IdAt(End);
+                SkipToThreshold(context);
+                UInt128 minId = context.IdAt(End);
                 _countExcess = stream => stream.CountBefore(minId);
                 return true;
             case "LIMIT":
                 End++;
-                _limit = call.IntegerAt(End);
-                Call.Require(_limit >= 0, "ERR The LIMIT argument must be >= 0.");
+                _limit = context.IntegerAt(End);
+                CommandContext.Require(_limit >= 0, "ERR The LIMIT argument must be >= 0.");
                 return true;
             case "NOMKSTREAM":
                 MustExist = true;
@@ -80,10 +80,13 @@ internal sealed class StreamTrim
         }
     }
 
-    private void SkipToThreshold(Call call)
+    private void SkipToThreshold(CommandContext context)
     {
-        Call.Require(!HasStrategy, "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
-        string sign = call.OptionAt(End + 1);
+        CommandContext.Require(
+            !HasStrategy,
+            "ERR syntax error, MAXLEN and MINID options at the same time are not compatible"
+        );
+        string sign = context.OptionAt(End + 1);
         _isApproximate = sign == "~";
         End += sign is "~" or "=" ? 2 : 1;
     }

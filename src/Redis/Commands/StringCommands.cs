@@ -15,57 +15,57 @@ internal static class StringCommands
     // As for counters of the HTTP API.
     private const string NumberType = "text/plain";
 
-    public static readonly CommandInfo[] Rows =
+    public static readonly DataCommandSpec[] Specs =
     [
         new("get", 2, ReadsValues, Get),
         new("mget", -2, ReadsValues, GetMany, KeySpec.All),
-        new("strlen", 2, Read, static call => call.Reply.Integer(LengthOf(call))),
+        new("strlen", 2, Read, static context => context.Reply.Integer(LengthOf(context))),
         new("getrange", 4, ReadsValues, GetRange),
         new("substr", 4, ReadsValues, GetRange),
         new("lcs", -3, ReadsValues | Slow, CommonSubsequence.Evaluate, KeySpec.Two),
         new("set", -3, Write | Grows, Set) { ReadsValuesWith = HasGetOption },
-        new("setex", 4, Write | Grows, static call => SetExpiring(call, TimeUnit.Seconds)),
-        new("psetex", 4, Write | Grows, static call => SetExpiring(call, TimeUnit.Milliseconds)),
+        new("setex", 4, Write | Grows, static context => SetExpiring(context, TimeUnit.Seconds)),
+        new("psetex", 4, Write | Grows, static context => SetExpiring(context, TimeUnit.Milliseconds)),
         new("setnx", 3, Write | Grows, SetManyIfAbsent),
         new("mset", -3, Write | Grows, SetMany, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
         new("msetnx", -3, Write | Grows, SetManyIfAbsent, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
         new("getset", 3, Write | Updates, GetAndSet),
         new("getdel", 2, Write | ReadsValues | Removes, GetAndDelete),
         new("getex", -2, Write | ReadsValues, GetAndExpire),
-        new("append", 3, Write | Updates, static call => Overwrite(call, LengthOf(call), call[2])),
+        new("append", 3, Write | Updates, static context => Overwrite(context, LengthOf(context), context[2])),
         new("setrange", 4, Write | Updates, SetRange),
-        new("incr", 2, Write | Updates, static call => Add(call, step: 1)),
-        new("decr", 2, Write | Updates, static call => Add(call, step: -1)),
-        new("incrby", 3, Write | Updates, static call => Add(call, call.IntegerAt(2))),
+        new("incr", 2, Write | Updates, static context => Add(context, step: 1)),
+        new("decr", 2, Write | Updates, static context => Add(context, step: -1)),
+        new("incrby", 3, Write | Updates, static context => Add(context, context.IntegerAt(2))),
         new("decrby", 3, Write | Updates, Subtract),
         new("incrbyfloat", 3, Write | Updates, AddFloat),
     ];
 
     /// <summary>Replaces a key of any type with a string. Deletes the key if the expiry has passed.</summary>
-    public static void Replace(Call call, string key, byte[] value, DateTimeOffset? expiresAt = null)
+    public static void Replace(CommandContext context, string key, byte[] value, DateTimeOffset? expiresAt = null)
     {
-        RequireLength(call, value.Length);
-        if (expiresAt <= call.Keys.Now)
+        RequireLength(context, value.Length);
+        if (expiresAt <= context.Keys.Now)
         {
-            call.Keys.Delete(key);
+            context.Keys.Delete(key);
             return;
         }
 
-        call.Keys.Put(key, value, format: default, expiresAt);
+        context.Keys.Put(key, value, format: default, expiresAt);
     }
 
     /// <summary>Changes the first key, which is a string or missing. It keeps its expiry and its media type.</summary>
-    public static void Update(Call call, byte[] value, string? typeIfNew = null)
+    public static void Update(CommandContext context, byte[] value, string? typeIfNew = null)
     {
-        RequireLength(call, value.Length);
-        EntryHead? head = call.FindKey();
-        call.Keys.Put(call.Key, value, head?.Format ?? typeIfNew, head?.ExpiresAt);
+        RequireLength(context, value.Length);
+        EntryHeader? header = context.FindKey();
+        context.Keys.Put(context.Key, value, header?.Format ?? typeIfNew, header?.ExpiresAt);
     }
 
     /// <summary>Returns a copy of a value that may be changed. Zeros extend it to a minimum length.</summary>
-    public static byte[] CopyOf(Call call, byte[] value, long minBytes)
+    public static byte[] CopyOf(CommandContext context, byte[] value, long minBytes)
     {
-        RequireLength(call, minBytes);
+        RequireLength(context, minBytes);
         byte[] copy = new byte[Math.Max(value.Length, minBytes)];
         value.CopyTo(copy, 0);
         return copy;
@@ -80,41 +80,41 @@ internal static class StringCommands
         return isReversed ? default : RankRange.Of(start, Math.Max(stop, -length), length);
     }
 
-    private static void RequireLength(Call call, long bytes)
+    private static void RequireLength(CommandContext context, long bytes)
     {
-        if (bytes > call.Keys.MaxValueBytes)
+        if (bytes > context.Keys.MaxValueBytes)
         {
             throw new CommandException(
-                $"ERR string exceeds maximum allowed size of {call.Keys.MaxValueBytes} bytes (Limits:MaxValueBytes)"
+                $"ERR string exceeds maximum allowed size of {context.Keys.MaxValueBytes} bytes (Limits:MaxValueBytes)"
             );
         }
     }
 
     // Needs no value.
-    private static int LengthOf(Call call)
+    private static int LengthOf(CommandContext context)
     {
-        Call.Require(call.KindOf(call.Key) == ValueKind.String, Errors.WrongType);
-        return call.FindKey()?.ValueBytes ?? 0;
+        CommandContext.Require(context.KindOf(context.Key) == ValueKind.String, Errors.WrongType);
+        return context.FindKey()?.ValueBytes ?? 0;
     }
 
-    private static void Get(Call call) => call.Reply.BulkOrNull(call.StringOf(call.Key));
+    private static void Get(CommandContext context) => context.Reply.BulkOrNull(context.StringOf(context.Key));
 
-    private static void GetMany(Call call)
+    private static void GetMany(CommandContext context)
     {
-        call.Reply.Array(call.KeyCount);
-        foreach (string key in call.Command.Keys)
+        context.Reply.Array(context.KeyCount);
+        foreach (string key in context.Command.Keys)
         {
-            call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null);
+            context.Reply.BulkOrNull(context.KindOf(key) == ValueKind.String ? context.Keys.ValueOf(key) : null);
         }
     }
 
-    private static void GetRange(Call call)
+    private static void GetRange(CommandContext context)
     {
-        long start = call.IntegerAt(2);
-        long stop = call.IntegerAt(3);
-        byte[] value = call.StringOf(call.Key) ?? [];
+        long start = context.IntegerAt(2);
+        long stop = context.IntegerAt(3);
+        byte[] value = context.StringOf(context.Key) ?? [];
         RankRange range = RangeOf(start, stop, value.Length);
-        call.Reply.Bulk(value.AsSpan((int)range.First, (int)range.Count));
+        context.Reply.Bulk(value.AsSpan((int)range.First, (int)range.Count));
     }
 
     private static bool HasGetOption(byte[][] arguments)
@@ -130,176 +130,181 @@ internal static class StringCommands
         return false;
     }
 
-    private static void Set(Call call)
+    private static void Set(CommandContext context)
     {
         string? condition = null;
         bool returnsFormer = false;
         ExpiryOption expiry = default;
-        for (int i = 3; i < call.Count; i++)
+        for (int i = 3; i < context.Count; i++)
         {
-            string option = call.OptionAt(i);
+            string option = context.OptionAt(i);
             if (option == "GET")
             {
                 returnsFormer = true;
             }
             else if (option is "NX" or "XX")
             {
-                Call.RequireSyntax(condition is null || condition == option);
+                CommandContext.RequireSyntax(condition is null || condition == option);
                 condition = option;
             }
             else
             {
-                expiry = expiry.ReadNext(call, ref i, optionWithoutTime: "KEEPTTL");
+                expiry = expiry.ReadNext(context, ref i, optionWithoutTime: "KEEPTTL");
             }
         }
 
-        DateTimeOffset? expiresAt = expiry.ReadTime(call);
+        DateTimeOffset? expiresAt = expiry.ReadTime(context);
         if (expiry.Name == "KEEPTTL")
         {
-            expiresAt = call.FindKey()?.ExpiresAt;
+            expiresAt = context.FindKey()?.ExpiresAt;
         }
 
-        byte[]? former = returnsFormer ? call.StringOf(call.Key) : null;
+        byte[]? former = returnsFormer ? context.StringOf(context.Key) : null;
         bool stores = condition switch
         {
-            "NX" => call.FindKey() is null,
-            "XX" => call.FindKey() is not null,
+            "NX" => context.FindKey() is null,
+            "XX" => context.FindKey() is not null,
             _ => true,
         };
         if (stores)
         {
-            Replace(call, call.Key, call[2], expiresAt);
+            Replace(context, context.Key, context[2], expiresAt);
         }
 
         if (stores && !returnsFormer)
         {
-            call.Reply.Ok();
+            context.Reply.Ok();
         }
         else
         {
-            call.Reply.BulkOrNull(former);
+            context.Reply.BulkOrNull(former);
         }
     }
 
-    private static void SetExpiring(Call call, TimeUnit unit)
+    private static void SetExpiring(CommandContext context, TimeUnit unit)
     {
-        Replace(call, call.Key, call[3], unit.ReadExpiry(call, index: 2));
-        call.Reply.Ok();
+        Replace(context, context.Key, context[3], unit.ReadExpiry(context, index: 2));
+        context.Reply.Ok();
     }
 
-    private static void SetMany(Call call)
+    private static void SetMany(CommandContext context)
     {
-        RequirePairs(call);
-        ReplacePairs(call);
-        call.Reply.Ok();
+        RequirePairs(context);
+        ReplacePairs(context);
+        context.Reply.Ok();
     }
 
-    private static void SetManyIfAbsent(Call call)
+    private static void SetManyIfAbsent(CommandContext context)
     {
-        RequirePairs(call);
-        bool areAbsent = call.Command.Keys.All(key => call.Keys.Find(key) is null);
+        RequirePairs(context);
+        bool areAbsent = context.Command.Keys.All(key => context.Keys.Find(key) is null);
         if (areAbsent)
         {
-            ReplacePairs(call);
+            ReplacePairs(context);
         }
 
-        call.Reply.Integer(areAbsent);
+        context.Reply.Integer(areAbsent);
     }
 
     // Redis finds this only when the command runs, so it does not abort a transaction.
-    private static void RequirePairs(Call call) => call.RequireArity(call.Count % 2 == 1);
+    private static void RequirePairs(CommandContext context) => context.RequireArity(context.Count % 2 == 1);
 
-    private static void ReplacePairs(Call call)
+    private static void ReplacePairs(CommandContext context)
     {
-        for (int i = 0; i < call.KeyCount; i++)
+        for (int i = 0; i < context.KeyCount; i++)
         {
-            Replace(call, call.Command.Keys[i], call[2 + (2 * i)]);
+            Replace(context, context.Command.Keys[i], context[2 + (2 * i)]);
         }
     }
 
-    private static void GetAndSet(Call call)
+    private static void GetAndSet(CommandContext context)
     {
-        Get(call);
-        Replace(call, call.Key, call[2]);
+        Get(context);
+        Replace(context, context.Key, context[2]);
     }
 
-    private static void GetAndDelete(Call call)
+    private static void GetAndDelete(CommandContext context)
     {
-        Get(call);
-        call.Keys.Delete(call.Key);
+        Get(context);
+        context.Keys.Delete(context.Key);
     }
 
-    private static void GetAndExpire(Call call)
+    private static void GetAndExpire(CommandContext context)
     {
         ExpiryOption expiry = default;
-        for (int i = 2; i < call.Count; i++)
+        for (int i = 2; i < context.Count; i++)
         {
-            expiry = expiry.ReadNext(call, ref i, optionWithoutTime: "PERSIST");
+            expiry = expiry.ReadNext(context, ref i, optionWithoutTime: "PERSIST");
         }
 
-        Get(call);
+        Get(context);
         if (expiry.Name == "PERSIST")
         {
-            KeyCommands.Persist(call);
+            KeyCommands.Persist(context);
         }
-        else if (expiry.Name is not null && call.FindKey() is not null)
+        else if (expiry.Name is not null && context.FindKey() is not null)
         {
-            KeyCommands.SetExpiry(call, expiry.ReadTime(call));
+            KeyCommands.SetExpiry(context, expiry.ReadTime(context));
         }
     }
 
-    private static void SetRange(Call call)
+    private static void SetRange(CommandContext context)
     {
-        long offset = call.IntegerAt(2);
-        Call.Require(offset >= 0, "ERR offset is out of range");
-        if (call[3].Length == 0)
+        long offset = context.IntegerAt(2);
+        CommandContext.Require(offset >= 0, "ERR offset is out of range");
+        if (context[3].Length == 0)
         {
-            call.Reply.Integer(LengthOf(call));
+            context.Reply.Integer(LengthOf(context));
             return;
         }
 
         // The minimum keeps the sum with the length from overflowing.
-        Overwrite(call, Math.Min(offset, int.MaxValue), call[3]);
+        Overwrite(context, Math.Min(offset, int.MaxValue), context[3]);
     }
 
-    private static void Overwrite(Call call, long offset, byte[] bytes)
+    private static void Overwrite(CommandContext context, long offset, byte[] bytes)
     {
-        byte[] value = CopyOf(call, call.StringOf(call.Key) ?? [], offset + bytes.Length);
+        byte[] value = CopyOf(context, context.StringOf(context.Key) ?? [], offset + bytes.Length);
         bytes.CopyTo(value, offset);
-        Update(call, value);
-        call.Reply.Integer(value.Length);
+        Update(context, value);
+        context.Reply.Integer(value.Length);
     }
 
-    private static void Subtract(Call call)
+    private static void Subtract(CommandContext context)
     {
-        long step = call.IntegerAt(2);
-        Call.Require(step != long.MinValue, "ERR decrement would overflow");
-        Add(call, -step);
+        long step = context.IntegerAt(2);
+        CommandContext.Require(step != long.MinValue, "ERR decrement would overflow");
+        Add(context, -step);
     }
 
-    private static void Add(Call call, long step)
+    private static void Add(CommandContext context, long step)
     {
-        Call.Require(Numbers.TryParse(call.StringOf(call.Key) ?? "0"u8, out long number), Errors.NoInteger);
-        Call.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
-        Update(call, IntegerValue.Format(sum), NumberType);
-        call.Reply.Integer(sum);
+        CommandContext.Require(
+            Numbers.TryParse(context.StringOf(context.Key) ?? "0"u8, out long number),
+            Errors.NotAnInteger
+        );
+        CommandContext.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
+        Update(context, IntegerValue.Format(sum), NumberType);
+        context.Reply.Integer(sum);
     }
 
-    private static void AddFloat(Call call)
+    private static void AddFloat(CommandContext context)
     {
-        Call.RequireNoError(Numbers.AddOrGetError(call.StringOf(call.Key) ?? "0"u8, call[2], out byte[] sum));
-        Update(call, sum, NumberType);
-        call.Reply.Bulk(sum);
+        CommandContext.RequireNoError(
+            Numbers.AddOrGetError(context.StringOf(context.Key) ?? "0"u8, context[2], out byte[] sum)
+        );
+        Update(context, sum, NumberType);
+        context.Reply.Bulk(sum);
     }
 
     // The option of SET or GETEX that concerns the expiry. Redis reads its time only after all other options.
     private readonly record struct ExpiryOption(string? Name, TimeUnit? Unit, int TimeAt)
     {
         // Moves the index to the option's last argument. An option may be repeated, but not contradicted.
-        public ExpiryOption ReadNext(Call call, ref int index, string optionWithoutTime)
+        public ExpiryOption ReadNext(CommandContext context, ref int index, string optionWithoutTime)
         {
-            string option = call.OptionAt(index);
-            Call.RequireSyntax(Name is null || Name == option);
+            string option = context.OptionAt(index);
+            CommandContext.RequireSyntax(Name is null || Name == option);
             if (option == optionWithoutTime)
             {
                 return this with { Name = option };
@@ -314,10 +319,10 @@ internal static class StringCommands
                 _ => throw new CommandException(Errors.Syntax),
             };
             index++;
-            Call.RequireSyntax(index < call.Count);
+            CommandContext.RequireSyntax(index < context.Count);
             return new ExpiryOption(option, unit, index);
         }
 
-        public DateTimeOffset? ReadTime(Call call) => Unit?.ReadExpiry(call, TimeAt);
+        public DateTimeOffset? ReadTime(CommandContext context) => Unit?.ReadExpiry(context, TimeAt);
     }
 }

@@ -17,19 +17,19 @@ internal sealed record TimeUnit(int Length, bool IsRelative)
     public static TimeUnit UnixMilliseconds { get; } = new(Length: 1, IsRelative: false);
 
     /// <summary>Reads an argument of at least <paramref name="min"/> units as the time of an expiry.</summary>
-    public DateTimeOffset ReadExpiry(Call call, int index, long min = 1)
+    public DateTimeOffset ReadExpiry(CommandContext context, int index, long min = 1)
     {
-        long number = call.IntegerAt(index);
-        Int128 unixMilliseconds = ((Int128)number * Length) + StartOf(call);
+        long number = context.IntegerAt(index);
+        Int128 unixMilliseconds = ((Int128)number * Length) + StartOf(context);
         if (number < min || number < long.MinValue / Length || unixMilliseconds > long.MaxValue)
         {
-            throw new CommandException($"ERR invalid expire time in '{call.Info.Name}' command");
+            throw new CommandException($"ERR invalid expire time in '{context.Spec.Name}' command");
         }
 
-        if (unixMilliseconds - call.Now > (long)Write.MaxTimeToLive.TotalMilliseconds)
+        if (unixMilliseconds - context.Now > (long)Write.MaxTimeToLive.TotalMilliseconds)
         {
             throw new CommandException(
-                $"ERR invalid expire time in '{call.Info.Name}' command: "
+                $"ERR invalid expire time in '{context.Spec.Name}' command: "
                     + $"the limit is {Write.MaxTimeToLive.Days} days from now"
             );
         }
@@ -39,8 +39,8 @@ internal sealed record TimeUnit(int Length, bool IsRelative)
     }
 
     /// <summary>Returns a time in this unit, rounded.</summary>
-    public long CountTo(Call call, DateTimeOffset time) =>
-        (time.ToUnixTimeMilliseconds() - StartOf(call) + (Length / 2)) / Length;
+    public long CountTo(CommandContext context, DateTimeOffset time) =>
+        (time.ToUnixTimeMilliseconds() - StartOf(context) + (Length / 2)) / Length;
 
-    private long StartOf(Call call) => IsRelative ? call.Now : 0;
+    private long StartOf(CommandContext context) => IsRelative ? context.Now : 0;
 }

@@ -28,12 +28,12 @@ internal static class UnackedPops
     public static Command RequeueNow(string id) => new ResumeTask(TaskKind.RequeuePop, id);
 
     /// <summary>
-    /// Stores the next elements at a side, if the command is an attempt. Returns how many elements the
+    /// Stores the next elements at a side, if the command may block. Returns how many elements the
     /// command may take: at least one, and at most <paramref name="count"/>.
     /// </summary>
-    public static long Add(Call call, string key, Collection collection, Side side, long count)
+    public static long Add(CommandContext context, string key, Collection collection, Side side, long count)
     {
-        if (call.Command.AttemptId is not { } id)
+        if (context.Command.AttemptId is not { } id)
         {
             return count;
         }
@@ -58,7 +58,7 @@ internal static class UnackedPops
             taken++;
         }
 
-        call.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), Lifetime);
+        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), Lifetime);
         return taken;
     }
 
@@ -85,7 +85,7 @@ internal static class UnackedPops
             items.Push(new Item(reader.Bytes(), reader.Bytes()));
         }
 
-        if (keys.Find(key) is { } head && CollectionValues.KindOf(head.Format) != kind)
+        if (keys.Find(key) is { } header && CollectionValues.KindOf(header.Format) != kind)
         {
             return $"{Uri.EscapeDataString(key)} has another type now";
         }
@@ -123,9 +123,9 @@ internal static class UnackedPops
     public static string Flush(KeySpace keys, FlushPops flush)
     {
         long usedBefore = keys.UsedBytes;
-        HeadPage page = keys.Scan(KeyOf(flush.IdPrefix), flush.After, MaxPopsPerFlushStep);
+        HeaderPage page = keys.Scan(KeyOf(flush.IdPrefix), flush.After, MaxPopsPerFlushStep);
         byte[] prefix = Encoding.UTF8.GetBytes(flush.KeyPrefix);
-        foreach (EntryHead pop in page.Heads)
+        foreach (EntryHeader pop in page.Headers)
         {
             if (new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span.StartsWith(prefix))
             {
@@ -141,6 +141,5 @@ internal static class UnackedPops
         return page.Next ?? "";
     }
 
-    /// <summary>Returns the key of an unacked pop.</summary>
-    public static string KeyOf(string id) => InternalKeys.OfTask(TaskKind.RequeuePop, id);
+    public static string KeyOf(string id) => SystemKeys.OfTask(TaskKind.RequeuePop, id);
 }

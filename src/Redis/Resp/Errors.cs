@@ -9,11 +9,11 @@ namespace Diststore.Redis.Resp;
 internal static class Errors
 {
     public const string Syntax = "ERR syntax error";
-    public const string NoInteger = "ERR value is not an integer or out of range";
-    public const string NoNegation =
+    public const string NotAnInteger = "ERR value is not an integer or out of range";
+    public const string NotNegatable =
         "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
-    public const string NoFloat = "ERR value is not a valid float";
-    public const string NoDatabase = "ERR DB index is out of range";
+    public const string NotAFloat = "ERR value is not a valid float";
+    public const string DatabaseOutOfRange = "ERR DB index is out of range";
     public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
     public const string DamagedCollection =
         "ERR a page of this key is missing or damaged; restore a backup, or remove the key with DEL";

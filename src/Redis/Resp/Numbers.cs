@@ -55,7 +55,7 @@ internal static class Numbers
         sum = [];
         if (ParseFloat(left) is not { } leftValue || ParseFloat(right) is not { } rightValue)
         {
-            return Errors.NoFloat;
+            return Errors.NotAFloat;
         }
 
         if (!double.IsFinite(leftValue + rightValue))

@@ -32,13 +32,11 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>The way in which the command of the first reply has ended. <see cref="Clear"/> resets it.</summary>
     public CommandStatus Outcome { get; set; }
 
-    /// <summary>The number of written bytes.</summary>
     public int Length => _bytes.WrittenCount;
 
     /// <summary>The written bytes. They are valid until the next write after <see cref="Clear"/>.</summary>
     public ReadOnlyMemory<byte> Written => _bytes.WrittenMemory;
 
-    /// <summary>Returns the reply for an error.</summary>
     public static byte[] ErrorOf(string text) => Encode(reply => reply.Error(text));
 
     /// <summary>Returns the bytes that a function writes.</summary>
@@ -113,7 +111,6 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void Integer(bool isTrue) => WriteHeader(':', isTrue ? 1 : 0);
 
-    /// <summary>Writes a bulk string: any bytes, with their length in front.</summary>
     public void Bulk(ReadOnlySpan<byte> value) => WriteWithLength('$', value);
 
     public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
@@ -182,13 +179,13 @@ internal sealed class RespWriter(int protocol = 2)
     }
 
     /// <summary>
-    /// Writes a push, which is an array in RESP2. This method adds only the type marker. The head has the number of
-    /// elements, and all elements but the last. The tail is the last element. Head and tail are already encoded.
+    /// Writes a push, which is an array in RESP2. This method adds only the type marker. The header has the number of
+    /// elements, and all elements but the last. The tail is the last element. Header and tail are already encoded.
     /// </summary>
-    public void Push(ReadOnlySpan<byte> head, ReadOnlySpan<byte> tail)
+    public void Push(ReadOnlySpan<byte> header, ReadOnlySpan<byte> tail)
     {
         Raw(Protocol == 3 ? ">"u8 : "*"u8);
-        Raw(head);
+        Raw(header);
         Raw(tail);
     }
 

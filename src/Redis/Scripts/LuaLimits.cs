@@ -85,12 +85,11 @@ internal sealed class LuaLimits
     }
 
     /// <summary>
-    /// Leaves the time of a command out of the script's time. Otherwise a job queue could not move a thousand jobs on a
+    /// Excludes the time of a command from the script's time. Otherwise a job queue could not move a thousand jobs on a
     /// slow machine. <see cref="KeySpace.MaxTime"/> limits both together.
     /// </summary>
-    public void LeaveOut(TimeSpan commandTime) => _beganAt += commandTime;
+    public void ExcludeTime(TimeSpan commandTime) => _beganAt += commandTime;
 
-    /// <summary>Ends a script.</summary>
     public void End()
     {
         _clock!.ScriptTime = _clock.Read() - _beganAt;

@@ -38,7 +38,7 @@ internal sealed class LuaSandbox
     private readonly RespWriter _callReply = new();
     private long _bytesAfterCollection;
     private KeySpace? _keys; // of the running script
-    private RedisCall? _call; // of the running script
+    private RedisCall? _redisCall; // of the running script
 
     public LuaSandbox()
     {
@@ -69,14 +69,14 @@ internal sealed class LuaSandbox
     public ScriptFlags FlagsOf(string digest) => _compiled[digest].Flags;
 
     /// <summary>Compiles a script, or throws <see cref="CommandException"/>.</summary>
-    public void Compile(Call call, string digest, byte[] source)
+    public void Compile(CommandContext context, string digest, byte[] source)
     {
         if (HasCompiled(digest))
         {
             return;
         }
 
-        _limits.Begin(call.Keys.Clock);
+        _limits.Begin(context.Keys.Clock);
         try
         {
             if (_bytesAfterCollection > MaxCompiledBytes)
@@ -104,25 +104,25 @@ internal sealed class LuaSandbox
     }
 
     /// <summary>Runs a compiled script, and writes its result or its error.</summary>
-    public void Run(Call call, string digest, RedisCall redisCall)
+    public void Run(CommandContext context, string digest, RedisCall redisCall)
     {
         Compiled script = _compiled[digest];
-        ReadOnlySpan<byte[]> arguments = call.Arguments.AsSpan(3);
-        int keyCount = call.KeyCount;
-        _keys = call.Keys;
-        _call = redisCall;
-        _callReply.MaxBytes = call.Reply.MaxBytes;
-        _limits.Begin(call.Keys.Clock);
+        ReadOnlySpan<byte[]> arguments = context.Arguments.AsSpan(3);
+        int keyCount = context.KeyCount;
+        _keys = context.Keys;
+        _redisCall = redisCall;
+        _callReply.MaxBytes = context.Reply.MaxBytes;
+        _limits.Begin(context.Keys.Clock);
         try
         {
             _lua.GetGlobal("run");
             _lua.RawGetInteger(LuaRegistry.Index, script.Reference);
             _lua.PushString(digest);
-            _lua.PushInteger(call.Keys.Random.NextInt64());
+            _lua.PushInteger(context.Keys.Random.NextInt64());
             _values.PushList(arguments[..keyCount]);
             _values.PushList(arguments[keyCount..]);
             _limits.CallLua(arguments: 5, results: 2);
-            _values.WriteReply(call.Reply, hasBooleans: _lua.ToInteger(1) == 3);
+            _values.WriteReply(context.Reply, hasBooleans: _lua.ToInteger(1) == 3);
         }
         finally
         {
@@ -139,7 +139,7 @@ internal sealed class LuaSandbox
     private void End()
     {
         _keys = null;
-        _call = null;
+        _redisCall = null;
         _callReply.Clear();
         _lua.SetTop(0);
         if (_limits.Bytes > _bytesAfterCollection + MaxGarbageBytes)
@@ -176,14 +176,14 @@ internal sealed class LuaSandbox
         TimeSpan beganAt = keys.Clock.Read();
         try
         {
-            _call!(_values.ReadArguments(first: 2), _callReply);
+            _redisCall!(_values.ReadArguments(first: 2), _callReply);
         }
         catch (CommandException error)
         {
             _callReply.Error(error.Message);
         }
 
-        _limits.LeaveOut(keys.Clock.Read() - beganAt);
+        _limits.ExcludeTime(keys.Clock.Read() - beganAt);
         keys.CountWork(KeySpace.LookupWork + _callReply.Length);
         ReadOnlySpan<byte> reply = _callReply.Written.Span;
         bool isError = _callReply.Outcome == CommandStatus.Error;

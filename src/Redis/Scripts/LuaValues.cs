@@ -31,7 +31,10 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
     public byte[][] ReadArguments(int first)
     {
         var arguments = new byte[lua.GetTop() - first + 1][];
-        Call.Require(arguments.Length > 0, "ERR Please specify at least one argument for this redis lib call");
+        CommandContext.Require(
+            arguments.Length > 0,
+            "ERR Please specify at least one argument for this redis lib call"
+        );
         long bytes = 0;
         for (int i = 0; i < arguments.Length; i++)
         {

@@ -6,7 +6,7 @@ using Diststore.Redis.Commands;
 namespace Diststore.Redis.Scripts;
 
 /// <summary>
-/// The scripts of the cluster, as internal rows: one for each source, and two lists. A list has the digest and the size
+/// The scripts of the cluster, as system keys: one for each source, and two lists. A list has the digest and the size
 /// of each of its scripts, the oldest first. A script is in one of the lists.
 /// </summary>
 internal readonly struct ScriptStore(KeySpace keys)
@@ -20,8 +20,8 @@ internal readonly struct ScriptStore(KeySpace keys)
     /// <summary>The sources of one list, in bytes.</summary>
     public const int MaxListedBytes = 16 << 20;
 
-    private const string Recent = InternalKeys.ScriptPrefix + "recent";
-    private const string Loaded = InternalKeys.ScriptPrefix + "loaded";
+    private const string Recent = SystemKeys.ScriptPrefix + "recent";
+    private const string Loaded = SystemKeys.ScriptPrefix + "loaded";
     private const int DigestBytes = SHA1.HashSizeInBytes;
     private const int ItemBytes = DigestBytes + sizeof(int);
 
@@ -77,7 +77,7 @@ internal readonly struct ScriptStore(KeySpace keys)
         }
 
         byte[] loaded = Append(Loaded, digest, source);
-        Call.Require(
+        CommandContext.Require(
             Fits(loaded, MaxLoadedScripts, MaxListedBytes),
             $"ERR at most {MaxLoadedScripts} scripts or {MaxListedBytes >> 20} MiB can be loaded; use SCRIPT FLUSH"
         );
@@ -105,7 +105,7 @@ internal readonly struct ScriptStore(KeySpace keys)
         }
     }
 
-    private static string KeyOf(string digest) => InternalKeys.ScriptPrefix + digest;
+    private static string KeyOf(string digest) => SystemKeys.ScriptPrefix + digest;
 
     // Returns the offset of a script's item; -1 if the list lacks it, or if the text is no digest.
     private static int Find(byte[] list, string digest)

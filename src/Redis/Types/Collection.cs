@@ -5,17 +5,17 @@ namespace Diststore.Redis.Types;
 
 /// <summary>
 /// A list, a hash, a set, a sorted set or a stream while one command works on it. It has one or two trees. If each tree
-/// is a single leaf, the user's key holds them all. Otherwise the key is <em>paged</em>: it holds only a root that
-/// names the trees, and their pages are internal rows. A command must not open a key twice if it changes the key.
+/// is a single leaf, the user's key holds them all <em>inline</em>. Otherwise the key is <em>paged</em>: it holds only
+/// a tree reference, and the pages are system keys. A command must not open a key twice if it changes the key.
 /// </summary>
 /// <remarks>A new instance is empty. If it is changed and saved, it replaces the key.</remarks>
 internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
 {
-    // Hashes and sets stay in one entry for longer, so that copies can serve sessions and flags.
-    private const int PagesInUnpagedTable = 16;
+    // Hashes and sets stay inline for longer, so that local caches can serve sessions and flags.
+    private const int PagesInInlineTable = 16;
 
     private readonly PageTree?[] _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
-    private TopPage[]? _unpagedTops; // null if the key is paged, or does not exist
+    private RootPage[]? _inlineRoots; // null if the key is paged, or does not exist
 
     public KeySpace Keys => keys;
 
@@ -35,45 +35,45 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     /// <summary>The second tree: from member to score in a sorted set, and the state and groups of a stream.</summary>
     public PageTree Index => TreeAt(1);
 
-    /// <summary>True if the index has rows whose elements were removed, see <see cref="SortedSet"/>.</summary>
-    public bool HasStaleRows => Kind == ValueKind.SortedSet && Index.Count > Items.Count;
+    /// <summary>True if the index has items whose elements were removed, see <see cref="SortedSet"/>.</summary>
+    public bool HasStaleIndexItems => Kind == ValueKind.SortedSet && Index.Count > Items.Count;
 
     /// <summary>
-    /// True if this command has left stale rows in the index. <see cref="Save"/> then adds a task.
+    /// True if this command has left stale items in the index. <see cref="Save"/> then adds a deferred task.
     /// </summary>
-    public bool HasNewStaleRows { get; set; }
+    public bool HasNewStaleIndexItems { get; set; }
 
     /// <summary>Opens the collection of a key. Throws <see cref="CommandException"/> if it has another type.</summary>
     public static Collection Open(KeySpace keys, string key, ValueKind kind, int pageBytes)
     {
         var collection = new Collection(keys, key, kind, pageBytes);
-        if (keys.Find(key) is not { } head)
+        if (keys.Find(key) is not { } header)
         {
             return collection;
         }
 
-        if (CollectionValues.KindOf(head.Format) != kind)
+        if (CollectionValues.KindOf(header.Format) != kind)
         {
             throw new CommandException(Errors.WrongType);
         }
 
-        collection.ExpiresAt = head.ExpiresAt;
-        collection.TreeId = head.Format.Tree;
+        collection.ExpiresAt = header.ExpiresAt;
+        collection.TreeId = header.Format.Tree;
         if (collection.TreeId is null)
         {
-            collection._unpagedTops = ParsedTrees.Read(keys, key, keys.ValueOf(key)!, collection.Parse);
+            collection._inlineRoots = TreeCache.Read(keys, key, keys.ValueOf(key)!, collection.Parse);
         }
 
         return collection;
     }
 
-    /// <summary>Opens the trees of a paged collection without its root, which may have moved.</summary>
+    /// <summary>Opens the trees of a paged collection without its tree reference, which may have moved.</summary>
     public static Collection OpenTrees(KeySpace keys, string treeId, ValueKind kind, int pageBytes) =>
         new(keys, key: "", kind, pageBytes) { TreeId = treeId };
 
     /// <summary>Returns the size of all trees, see <see cref="PageTree.MeasureBytes"/>.</summary>
     public long MeasureBytes(long samples) =>
-        Enumerable.Range(0, _trees.Length).Select(TreeAt).Sum(tree => tree.MeasureBytes(tree.Top.Page, samples));
+        Enumerable.Range(0, _trees.Length).Select(TreeAt).Sum(tree => tree.MeasureBytes(tree.Root.Page, samples));
 
     /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
     public void CopyTo(string target)
@@ -83,14 +83,14 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         {
             PageTree source = TreeAt(i);
             PageTree tree = copy.TreeAt(i);
-            tree.Top.Seed = source.Top.Seed;
+            tree.Root.Seed = source.Root.Seed;
             foreach (Item item in source.Read(rank: 0, source.Count))
             {
                 tree.Insert(tree.Count, item);
             }
         }
 
-        copy.HasNewStaleRows = HasStaleRows;
+        copy.HasNewStaleIndexItems = HasStaleIndexItems;
         copy.Save();
     }
 
@@ -114,37 +114,37 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
 
         var format = new ValueFormat((byte)Kind, ContentType: null, Length: Items.Count);
         PageTree[] trees = _trees.Length == 1 ? [Items] : [Items, Index];
-        if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleRows)
+        if (Array.TrueForAll(trees, static tree => tree.IsLeaf) && !HasStaleIndexItems)
         {
-            TopPage[] tops = Array.ConvertAll(trees, static tree => tree.Top);
-            ParsedTrees.Put(Keys, key, tops, format, ExpiresAt);
+            RootPage[] roots = Array.ConvertAll(trees, static tree => tree.Root);
+            TreeCache.Put(Keys, key, roots, format, ExpiresAt);
             return;
         }
 
         if (TreeId is null)
         {
             TreeId = Keys.NewTreeId();
-            Array.ForEach(trees, static tree => tree.MarkChanged()); // even an unchanged tree needs a row now
+            Array.ForEach(trees, static tree => tree.MarkChanged()); // even an unchanged tree needs a system key now
         }
 
         Array.ForEach(trees, static tree => tree.Save());
         Keys.Put(key, value: [], format with { Tree = TreeId }, ExpiresAt);
-        if (HasNewStaleRows)
+        if (HasNewStaleIndexItems)
         {
             TreeTasks.AddIndexCleaning(Keys, TreeId);
         }
     }
 
-    private TopPage[] Parse(byte[] value) => CollectionValues.ReadTrees(Kind, value);
+    private RootPage[] Parse(byte[] value) => CollectionValues.ReadTrees(Kind, value);
 
     private PageTree TreeAt(int index)
     {
         if (_trees[index] is null)
         {
             var pages = new StoredPages(this, index);
-            TopPage? top = TreeId is null ? _unpagedTops?[index] : pages.ReadTop();
-            int maxPages = Kind is ValueKind.Hash or ValueKind.Set ? PagesInUnpagedTable : 1;
-            _trees[index] = new PageTree(pages, top ?? new TopPage(), maxPages * PageBytes);
+            RootPage? root = TreeId is null ? _inlineRoots?[index] : pages.ReadRoot();
+            int maxPages = Kind is ValueKind.Hash or ValueKind.Set ? PagesInInlineTable : 1;
+            _trees[index] = new PageTree(pages, root ?? new RootPage(), maxPages * PageBytes);
         }
 
         return _trees[index]!;

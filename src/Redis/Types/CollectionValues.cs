@@ -39,14 +39,13 @@ internal static class CollectionValues
     /// <summary>Returns the name of a type in Redis.</summary>
     public static string NameOf(ValueKind kind) => Names[(int)kind];
 
-    /// <summary>Returns the number of trees of a collection.</summary>
     public static int TreeCountOf(ValueKind kind) => kind is ValueKind.SortedSet or ValueKind.Stream ? 2 : 1;
 
     /// <summary>Reads the trees of an inline collection.</summary>
-    public static TopPage[] ReadTrees(ValueKind kind, byte[] value)
+    public static RootPage[] ReadTrees(ValueKind kind, byte[] value)
     {
         var reader = new PageReader(value);
-        return TreeCountOf(kind) == 1 ? [TopPage.Read(reader)] : [TopPage.Read(reader), TopPage.Read(reader)];
+        return TreeCountOf(kind) == 1 ? [RootPage.Read(reader)] : [RootPage.Read(reader), RootPage.Read(reader)];
     }
 
     /// <summary>Returns a number whose order is that of the scores. Both zeros have the same one.</summary>
@@ -90,7 +89,7 @@ internal static class CollectionValues
     {
         if (kind == ValueKind.Stream)
         {
-            StreamRow entry = StreamRow.Read(item.Key, item.Value);
+            StreamRecord entry = StreamRecord.Read(item.Key, item.Value);
             json.WriteStartArray(entry.Id.ToText());
             entry.Parts.ForEach(part => WriteBytes(json, part));
             json.WriteEndArray();

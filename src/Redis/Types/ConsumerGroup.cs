@@ -4,9 +4,9 @@ namespace Diststore.Redis.Types;
 
 /// <summary>
 /// A consumer group of a stream. An entry is <em>pending</em> from its delivery to its acknowledgement. It then has the
-/// same row in two tables: that of the group, and that of its consumer.
+/// same record in two tables: that of the group, and that of its consumer.
 /// </summary>
-internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
+internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
 {
     // An attempt that gets no entry is recorded only this often. Otherwise each would be a write, and wake all readers.
     private const long AttemptResolutionMilliseconds = 5000;
@@ -14,21 +14,21 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
     // Each delivery stores the names of the group and the consumer. For each so many bytes, it counts once more.
     private const int NameBytesPerDelivery = 256;
 
-    private readonly StreamTable _pendingByConsumer = stream.Table(StreamTableKind.PendingByConsumer).Of(row.Name);
+    private readonly StreamTable _pendingByConsumer = stream.Table(StreamTableKind.PendingByConsumer).Of(record.Name);
 
     public EntryStream Stream => stream;
 
-    public ReadOnlyMemory<byte> Name => row.Name;
+    public ReadOnlyMemory<byte> Name => record.Name;
 
     /// <summary>The id of the last entry that was delivered.</summary>
-    public UInt128 LastId { get; set; } = StreamIds.Read(row.Parts[0]);
+    public UInt128 LastId { get; set; } = StreamIds.Read(record.Parts[0]);
 
     /// <summary>The number of entries that were ever added up to <see cref="LastId"/>; it can be unknown.</summary>
-    public long ReadCount { get; private set; } = row.Count;
+    public long ReadCount { get; private set; } = record.Count;
 
-    public StreamTable Consumers { get; } = stream.Table(StreamTableKind.Consumers).Of(row.Name);
+    public StreamTable Consumers { get; } = stream.Table(StreamTableKind.Consumers).Of(record.Name);
 
-    public StreamTable Pending { get; } = stream.Table(StreamTableKind.PendingByGroup).Of(row.Name);
+    public StreamTable Pending { get; } = stream.Table(StreamTableKind.PendingByGroup).Of(record.Name);
 
     /// <summary>The number of entries behind <see cref="LastId"/>; null if it is unknown.</summary>
     public long? Lag
@@ -36,13 +36,16 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
         get
         {
             long read = IsCounted ? ReadCount : stream.CountAddedUpTo(LastId);
-            return read == StreamRow.Unknown ? null : stream.AddedCount - read;
+            return read == StreamRecord.Unknown ? null : stream.AddedCount - read;
         }
     }
 
     // True if no entry behind LastId was removed. Otherwise counting the deliveries would miss that entry.
     private bool IsCounted =>
-        ReadCount != StreamRow.Unknown && stream.Length > 0 && LastId >= stream.FirstId && !stream.HasGapFrom(LastId);
+        ReadCount != StreamRecord.Unknown
+        && stream.Length > 0
+        && LastId >= stream.FirstId
+        && !stream.HasGapFrom(LastId);
 
     public StreamTable PendingOf(ReadOnlyMemory<byte> consumer) => _pendingByConsumer.Of(consumer);
 
@@ -61,13 +64,13 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
     /// <param name="consumer">The name.</param>
     /// <param name="now">The time in Unix milliseconds.</param>
     /// <param name="isActive">True if entries have become pending for it.</param>
-    public void NoteAttempt(byte[] consumer, long now, bool isActive = false)
+    public void TouchConsumer(byte[] consumer, long now, bool isActive = false)
     {
-        StreamRow? known = Consumers.Find(consumer);
+        StreamRecord? known = Consumers.Find(consumer);
         if (isActive || known is null || Math.Abs(now - known.Time) >= AttemptResolutionMilliseconds)
         {
-            long activeTime = known?.ActiveTime ?? StreamRow.Unknown;
-            Consumers.Set(new StreamRow(consumer, Parts: [], Count: 0, now, isActive ? now : activeTime));
+            long activeTime = known?.ActiveTime ?? StreamRecord.Unknown;
+            Consumers.Set(new StreamRecord(consumer, Parts: [], Count: 0, now, isActive ? now : activeTime));
         }
     }
 
@@ -75,12 +78,12 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
     public void Assign(ReadOnlyMemory<byte> id, byte[] consumer, long deliveries, long time)
     {
         Acknowledge(id);
-        var pending = new StreamRow(id, [consumer], deliveries, time);
+        var pending = new StreamRecord(id, [consumer], deliveries, time);
         Pending.Set(pending);
         PendingOf(consumer).Set(pending);
     }
 
-    /// <summary>Ends the pending of an entry. Returns whether it was pending.</summary>
+    /// <summary>Removes an entry from the pending entries. Returns whether it was pending.</summary>
     public bool Acknowledge(ReadOnlyMemory<byte> id)
     {
         if (Pending.Find(id) is not { } pending)
@@ -125,7 +128,7 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRow row)
     /// <inheritdoc cref="EntryStream.Save"/>
     public void Save()
     {
-        stream.Groups.Set(new StreamRow(Name, [LastId.ToBytes()], ReadCount));
+        stream.Groups.Set(new StreamRecord(Name, [LastId.ToBytes()], ReadCount));
         stream.Save();
     }
 }

@@ -51,17 +51,18 @@ internal sealed class EntryStream
     public UInt128 FirstId => IdAt(0);
 
     /// <summary>The id of the last entry; 0 if there is none.</summary>
-    public UInt128 TopId => IdAt(Length - 1);
+    public UInt128 LastEntryId => IdAt(Length - 1);
 
     /// <summary>The id that each new entry must exceed.</summary>
-    public UInt128 LastId => UInt128.Max(_minLastId, TopId);
+    public UInt128 LastId => UInt128.Max(_minLastId, LastEntryId);
 
     /// <summary>The highest id that XDEL has removed; 0 for none.</summary>
     public UInt128 MaxDeletedId { get; private set; }
 
     public StreamTable Table(StreamTableKind kind) => new(_collection.Index, [(byte)kind]);
 
-    public ConsumerGroup? FindGroup(byte[] name) => Groups.Find(name) is { } row ? new ConsumerGroup(this, row) : null;
+    public ConsumerGroup? FindGroup(byte[] name) =>
+        Groups.Find(name) is { } record ? new ConsumerGroup(this, record) : null;
 
     /// <summary>Makes the stream exist, even without entries.</summary>
     public void Create()
@@ -78,7 +79,7 @@ internal sealed class EntryStream
         RemovedCount = removedCount;
         MaxDeletedId = maxDeletedId;
         Table(StreamTableKind.State)
-            .Set(new StreamRow(Name: default, [lastId.ToBytes(), maxDeletedId.ToBytes()], removedCount));
+            .Set(new StreamRecord(Name: default, [lastId.ToBytes(), maxDeletedId.ToBytes()], removedCount));
     }
 
     /// <summary>Removes an entry. Returns whether it existed.</summary>
@@ -119,7 +120,7 @@ internal sealed class EntryStream
 
     /// <summary>
     /// Returns the number of entries that were ever added up to an id. As in Redis, that is known only at the ends of
-    /// the stream, and otherwise <see cref="StreamRow.Unknown"/>.
+    /// the stream, and otherwise <see cref="StreamRecord.Unknown"/>.
     /// </summary>
     public long CountAddedUpTo(UInt128 id)
     {
@@ -130,7 +131,7 @@ internal sealed class EntryStream
 
         if (id > FirstId || HasGapFrom(0))
         {
-            return StreamRow.Unknown;
+            return StreamRecord.Unknown;
         }
 
         return id == FirstId ? RemovedCount + 1 : RemovedCount;

@@ -51,7 +51,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     {
         if (Count == 0)
         {
-            tree.Top.Seed = collection.Keys.Random.NextInt64();
+            tree.Root.Seed = collection.Keys.Random.NextInt64();
         }
 
         byte[] key = KeyOf(name);
@@ -143,7 +143,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     {
         collection.Keys.CountWork(KeySpace.LookupWork + name.Length);
         byte[] key = new byte[HashBytes + name.Length];
-        BinaryPrimitives.WriteUInt32BigEndian(key, (uint)XxHash3.HashToUInt64(name, tree.Top.Seed));
+        BinaryPrimitives.WriteUInt32BigEndian(key, (uint)XxHash3.HashToUInt64(name, tree.Root.Seed));
         name.CopyTo(key.AsSpan(HashBytes));
         return key;
     }
@@ -157,7 +157,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
         }
 
         rank = 0;
-        foreach (Item item in tree.Top.Page.Items)
+        foreach (Item item in tree.Root.Page.Items)
         {
             if (item.Key.Span.SequenceEqual(key))
             {

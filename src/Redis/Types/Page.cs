@@ -20,7 +20,7 @@ internal sealed class Page(int height)
 
     public bool IsLeaf => height == 0;
 
-    /// <summary>The number in the page's key; 0 for the top page, and for a page that is not stored yet.</summary>
+    /// <summary>The number in the page's key; 0 for the root page, and for a page that is not stored yet.</summary>
     public long Number { get; set; }
 
     /// <summary>The number of items in this page and all pages below it.</summary>

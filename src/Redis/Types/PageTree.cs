@@ -8,9 +8,9 @@ namespace Diststore.Redis.Types;
 /// loaded on demand. Changes stay in memory until <see cref="Collection.Save"/>.
 /// </summary>
 /// <param name="pages">The stored pages.</param>
-/// <param name="top">The top page.</param>
+/// <param name="root">The root page.</param>
 /// <param name="maxLoneLeafBytes">The size up to which the tree stays a single leaf.</param>
-internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBytes)
+internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeafBytes)
 {
     // An inner page is split only if it has this many children. Otherwise long keys could make the tree ever higher.
     private const int MinChildrenToSplit = 4;
@@ -22,18 +22,18 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
         static (left, right) => left.Key.Span.SequenceCompareTo(right.Key.Span)
     );
 
-    public TopPage Top => top;
+    public RootPage Root => root;
 
-    public long Count => top.Page.Count;
+    public long Count => root.Page.Count;
 
     /// <summary>True if the current command has changed the tree.</summary>
     public bool IsChanged { get; private set; }
 
     /// <summary>True if the tree is a single leaf.</summary>
-    public bool IsLeaf => top.Page.IsLeaf;
+    public bool IsLeaf => root.Page.IsLeaf;
 
     /// <summary>The bytes that a single leaf can still take before it is split.</summary>
-    public int FreeBytesOfLeaf => maxLoneLeafBytes - top.Page.SizeBytes;
+    public int FreeBytesOfLeaf => maxLoneLeafBytes - root.Page.SizeBytes;
 
     // Pages are split into pieces of this size, and merged up to it. The rest of a page is room for new items.
     private int FillBytes => pages.PageBytes / 4 * 3;
@@ -56,7 +56,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     {
         pages.CountWork(KeySpace.LookupWork + key.Length);
         rank = 0;
-        Page page = top.Page;
+        Page page = root.Page;
         while (!page.IsLeaf)
         {
             List<Page> children = pages.Load(page).Children;
@@ -108,7 +108,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
             }
 
             // Otherwise a scan would hold the whole tree in memory.
-            if (count > 0 && !leaf.IsChanged && leaf != top.Page)
+            if (count > 0 && !leaf.IsChanged && leaf != root.Page)
             {
                 leaf.Unload();
             }
@@ -119,7 +119,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     public void Insert(long rank, Item item)
     {
         MarkChanged();
-        Put(top.Page, rank, item, removeCount: 0);
+        Put(root.Page, rank, item, removeCount: 0);
         AdjustHeight();
     }
 
@@ -127,7 +127,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     public void Replace(long rank, Item item)
     {
         MarkChanged();
-        Put(top.Page, rank, item, removeCount: 1);
+        Put(root.Page, rank, item, removeCount: 1);
         AdjustHeight();
     }
 
@@ -140,7 +140,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
         if (count > 0)
         {
             MarkChanged();
-            Remove(top.Page, rank, rank + count);
+            Remove(root.Page, rank, rank + count);
             AdjustHeight();
         }
     }
@@ -176,15 +176,15 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     public void SortLeaf()
     {
         MarkChanged();
-        top.Page.Items.Sort(ByKey);
-        top.Page.OnChanged();
+        root.Page.Items.Sort(ByKey);
+        root.Page.OnChanged();
     }
 
     /// <summary>Marks the tree for saving. Call it before a change, because the change can fail halfway.</summary>
     public void MarkChanged()
     {
         IsChanged = true;
-        top.StoredAs = null; // otherwise the next command could get a change that was never saved
+        root.StoredAs = null; // otherwise the next command could get a change that was never saved
     }
 
     /// <summary>Stores the changed pages, once, and frees those that were removed.</summary>
@@ -192,7 +192,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     {
         if (IsChanged)
         {
-            pages.Save(top);
+            pages.Save(root);
         }
     }
 
@@ -251,7 +251,7 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
     private Page FindLeaf(long rank, out int index)
     {
         pages.CountWork(KeySpace.LookupWork);
-        Page page = top.Page;
+        Page page = root.Page;
         while (!page.IsLeaf)
         {
             List<Page> children = pages.Load(page).Children;
@@ -421,23 +421,23 @@ internal sealed class PageTree(StoredPages pages, TopPage top, int maxLoneLeafBy
         return pieces;
     }
 
-    // Adds levels while the top page is too large, and removes levels that have only one page.
+    // Adds levels while the root page is too large, and removes levels that have only one page.
     private void AdjustHeight()
     {
         pages.CountWork(KeySpace.LookupWork);
-        while (IsLeaf ? FreeBytesOfLeaf < 0 : IsTooLarge(top.Page))
+        while (IsLeaf ? FreeBytesOfLeaf < 0 : IsTooLarge(root.Page))
         {
-            top.Page = Page.Of(Split(top.Page));
+            root.Page = Page.Of(Split(root.Page));
         }
 
         if (Count == 0)
         {
-            top.Page = Page.Of(items: []);
+            root.Page = Page.Of(items: []);
         }
 
-        while (!IsLeaf && top.Page.Children is [Page only] && (!only.IsLeaf || only.SizeBytes <= FillBytes))
+        while (!IsLeaf && root.Page.Children is [Page only] && (!only.IsLeaf || only.SizeBytes <= FillBytes))
         {
-            top.Page = pages.Load(only);
+            root.Page = pages.Load(only);
             pages.Free(only);
             only.Number = 0;
             only.OnChanged();

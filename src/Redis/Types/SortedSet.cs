@@ -7,17 +7,17 @@ internal readonly record struct Member(ReadOnlyMemory<byte> Name, double Score);
 
 /// <summary>
 /// A sorted set in two trees. The first has the members in the order of score and name. The second, the index, finds
-/// the score of a name. If a long range is removed, its rows stay in the index until a task has cleaned them. So a
-/// row of the index counts only if the first tree has that score and name. Otherwise the row is <em>stale</em>.
+/// the score of a name. If a long range is removed, its items stay in the index until a deferred task has cleaned them.
+/// So an item of the index counts only if the first tree has that score and name. Otherwise the item is <em>stale</em>.
 /// </summary>
 internal sealed class SortedSet(Collection collection)
 {
     private const int ScoreBytes = CollectionValues.ScoreBytes;
 
-    // Up to these limits, the rows of a removed range leave the index at once. Each can cost the write of a page.
+    // Up to these limits, the items of a removed range leave the index at once. Each can cost the write of a page.
     private const int MaxBytesRemovedAtOnce = 1 << 20;
 
-    private int MaxRowsRemovedAtOnce => collection.PageBytes / 4;
+    private int MaxItemsRemovedAtOnce => collection.PageBytes / 4;
 
     public long Count => Members.Count;
 
@@ -83,10 +83,10 @@ internal sealed class SortedSet(Collection collection)
     /// <summary>Removes <paramref name="count"/> members from a rank on. The cost is bounded for any count.</summary>
     public void Remove(long rank, long count)
     {
-        // If no member is left, the key is deleted with both trees, so no row needs to be removed.
+        // If no member is left, the key is deleted with both trees, so no item needs to be removed.
         if ((count == Count && count > 0) || !TryRemoveFromIndex(rank, count))
         {
-            collection.HasNewStaleRows = true;
+            collection.HasNewStaleIndexItems = true;
         }
 
         Members.Remove(rank, count);
@@ -101,16 +101,16 @@ internal sealed class SortedSet(Collection collection)
             return [.. Read(rank: 0, Count)];
         }
 
-        List<Field> rows = Index.Scan(cursor, count, out next);
-        rows.RemoveAll(IsStale);
-        return rows.ConvertAll(MemberOf);
+        List<Field> items = Index.Scan(cursor, count, out next);
+        items.RemoveAll(IsStale);
+        return items.ConvertAll(MemberOf);
     }
 
-    /// <summary>Checks some rows of the index, and removes the stale ones. Returns the next cursor, or 0.</summary>
+    /// <summary>Checks some items of the index, and removes the stale ones. Returns the next cursor, or 0.</summary>
     public long CleanIndex(long cursor, int count)
     {
-        List<Field> rows = Index.Scan(cursor, count, out long next);
-        rows.FindAll(IsStale).ForEach(row => Index.Remove(row.Name.Span));
+        List<Field> items = Index.Scan(cursor, count, out long next);
+        items.FindAll(IsStale).ForEach(item => Index.Remove(item.Name.Span));
         collection.Index.Save();
 
         return next;
@@ -121,7 +121,7 @@ internal sealed class SortedSet(Collection collection)
 
     private static Member MemberOf(Item item) => new(item.Key[ScoreBytes..], CollectionValues.ReadScore(item.Key.Span));
 
-    private static Member MemberOf(Field row) => new(row.Name, CollectionValues.ReadScore(row.Value.Span));
+    private static Member MemberOf(Field item) => new(item.Name, CollectionValues.ReadScore(item.Value.Span));
 
     private static byte[] KeyOf(ulong order, ReadOnlySpan<byte> name)
     {
@@ -132,9 +132,9 @@ internal sealed class SortedSet(Collection collection)
     }
 
     private bool IsStale(ReadOnlySpan<byte> name, double score) =>
-        collection.HasStaleRows && !Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out _);
+        collection.HasStaleIndexItems && !Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out _);
 
-    private bool IsStale(Field row) => IsStale(row.Name.Span, CollectionValues.ReadScore(row.Value.Span));
+    private bool IsStale(Field item) => IsStale(item.Name.Span, CollectionValues.ReadScore(item.Value.Span));
 
     private bool RemoveFromMembers(ReadOnlySpan<byte> name)
     {
@@ -152,10 +152,10 @@ internal sealed class SortedSet(Collection collection)
         return exists;
     }
 
-    // Returns false if some rows of the range stay in the index.
+    // Returns false if some items of the range stay in the index.
     private bool TryRemoveFromIndex(long rank, long count)
     {
-        if (count > MaxRowsRemovedAtOnce)
+        if (count > MaxItemsRemovedAtOnce)
         {
             return false;
         }

@@ -3,7 +3,7 @@ using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Types;
 
-/// <summary>Reads and writes the pages of one <see cref="PageTree"/>. Each page is an internal row.</summary>
+/// <summary>Reads and writes the pages of one <see cref="PageTree"/>. Each page is a system key.</summary>
 /// <param name="collection">The collection, whose id is in the key of each page.</param>
 /// <param name="treeIndex">The index of the tree in the collection.</param>
 internal sealed class StoredPages(Collection collection, int treeIndex)
@@ -15,16 +15,16 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
 
     private KeySpace Keys => collection.Keys;
 
-    /// <summary>Returns the key of a page. The top page has the number 0.</summary>
+    /// <summary>Returns the key of a page. The root page has the number 0.</summary>
     public static string KeyOf(string treeId, int treeIndex, long number) =>
-        $"{InternalKeys.PagesOf(treeId)}{treeIndex}/{number:x}";
+        $"{SystemKeys.PagesOf(treeId)}{treeIndex}/{number:x}";
 
     public void CountWork(int work) => Keys.CountWork(work);
 
-    public TopPage ReadTop()
+    public RootPage ReadRoot()
     {
         string key = KeyOf(number: 0);
-        return ParsedTrees.Read(Keys, key, ValueOf(key), static value => [TopPage.Read(new PageReader(value))])[0];
+        return TreeCache.Read(Keys, key, ValueOf(key), static value => [RootPage.Read(new PageReader(value))])[0];
     }
 
     /// <summary>Loads a page unless it is loaded, and returns it.</summary>
@@ -76,11 +76,11 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
         }
     }
 
-    /// <summary>Stores the changed pages, deletes the freed ones, and leaves cut subtrees to a task.</summary>
-    public void Save(TopPage top)
+    /// <summary>Stores the changed pages, deletes the freed ones, and leaves cut subtrees to a deferred task.</summary>
+    public void Save(RootPage root)
     {
-        SaveChildren(top.Page, top);
-        ParsedTrees.Put(Keys, KeyOf(number: 0), [top]);
+        SaveChildren(root.Page, root);
+        TreeCache.Put(Keys, KeyOf(number: 0), [root]);
         _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
         if (_cutOff.Count > 0)
         {
@@ -88,8 +88,8 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
         }
     }
 
-    // A change marks each page on its way from the top, so the pages below an unchanged page are unchanged too.
-    private void SaveChildren(Page parent, TopPage top)
+    // A change marks each page on its way from the root, so the pages below an unchanged page are unchanged too.
+    private void SaveChildren(Page parent, RootPage root)
     {
         if (parent.IsLeaf)
         {
@@ -103,11 +103,11 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
                 continue;
             }
 
-            SaveChildren(child, top);
+            SaveChildren(child, root);
             if (child.Number == 0)
             {
-                top.LastNumber++;
-                child.Number = top.LastNumber;
+                root.LastNumber++;
+                child.Number = root.LastNumber;
             }
 
             var writer = new PageWriter();

@@ -1,8 +1,8 @@
 namespace Diststore.Redis.Types;
 
 /// <summary>
-/// The rows of a tree whose keys have one prefix, in the order of their names. They are adjacent, so counting or
-/// removing them all costs two pages on each level. The tree must not change while a caller reads rows.
+/// The records of a tree whose keys have one prefix, in the order of their names. They are adjacent, so counting or
+/// removing them all costs two pages on each level. The tree must not change while a caller reads records.
 /// </summary>
 /// <param name="tree">The tree.</param>
 /// <param name="prefix">The prefix. Its last byte is below 255. If it is empty, the table is the whole tree.</param>
@@ -10,7 +10,7 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
 {
     public long Count => EndRank - FirstRank;
 
-    public IEnumerable<StreamRow> All => Read(FirstRank, EndRank);
+    public IEnumerable<StreamRecord> All => Read(FirstRank, EndRank);
 
     private long FirstRank => tree.RankOf(prefix);
 
@@ -25,21 +25,21 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
         return new StreamTable(tree, [.. prefix, .. writer.Finish(), 0]);
     }
 
-    /// <summary>Returns the rows between two ids, which are both included.</summary>
-    public IEnumerable<StreamRow> Between(UInt128 first, UInt128 last, bool isBackward = false) =>
+    /// <summary>Returns the records between two ids, which are both included.</summary>
+    public IEnumerable<StreamRecord> Between(UInt128 first, UInt128 last, bool isBackward = false) =>
         Read(tree.RankOf(KeyOf(first.ToBytes())), RankAfter(last), isBackward);
 
-    public IEnumerable<StreamRow> After(UInt128 id) => Read(RankAfter(id), EndRank);
+    public IEnumerable<StreamRecord> After(UInt128 id) => Read(RankAfter(id), EndRank);
 
     public bool Has(ReadOnlyMemory<byte> name) => tree.TryFind(KeyOf(name), out _);
 
-    public StreamRow? Find(ReadOnlyMemory<byte> name) =>
-        tree.TryFind(KeyOf(name), out long rank) ? RowOf(tree[rank]) : null;
+    public StreamRecord? Find(ReadOnlyMemory<byte> name) =>
+        tree.TryFind(KeyOf(name), out long rank) ? RecordOf(tree[rank]) : null;
 
-    /// <summary>Adds or replaces a row. If the row is the same as before, the tree does not change.</summary>
-    public void Set(StreamRow row)
+    /// <summary>Adds or replaces a record. If the record is the same as before, the tree does not change.</summary>
+    public void Set(StreamRecord record)
     {
-        var item = new Item(KeyOf(row.Name), row.ToValue());
+        var item = new Item(KeyOf(record.Name), record.ToValue());
         if (!tree.TryFind(item.Key, out long rank))
         {
             tree.Insert(rank, item);
@@ -50,7 +50,7 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
         }
     }
 
-    /// <summary>Removes a row. Returns whether it existed.</summary>
+    /// <summary>Removes a record. Returns whether it existed.</summary>
     public bool Remove(ReadOnlyMemory<byte> name)
     {
         bool exists = tree.TryFind(KeyOf(name), out long rank);
@@ -60,10 +60,10 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
 
     public void Clear() => tree.Remove(FirstRank, Count);
 
-    private IEnumerable<StreamRow> Read(long first, long end, bool isBackward = false) =>
-        tree.Read(isBackward ? end - 1 : first, end - first, isBackward).Select(RowOf);
+    private IEnumerable<StreamRecord> Read(long first, long end, bool isBackward = false) =>
+        tree.Read(isBackward ? end - 1 : first, end - first, isBackward).Select(RecordOf);
 
-    private StreamRow RowOf(Item item) => StreamRow.Read(item.Key[prefix.Length..], item.Value);
+    private StreamRecord RecordOf(Item item) => StreamRecord.Read(item.Key[prefix.Length..], item.Value);
 
     private byte[] KeyOf(ReadOnlyMemory<byte> name) => [.. prefix, .. name.Span];
 

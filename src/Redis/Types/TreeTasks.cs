@@ -14,17 +14,17 @@ internal readonly record struct Subtree(int TreeIndex, long Number, int Height);
 internal static class TreeTasks
 {
     private const int MaxPagesPerStep = 256;
-    private const int MaxIndexRowsPerStep = 256;
+    private const int MaxIndexItemsPerStep = 256;
 
-    /// <summary>Has the pages of subtrees deleted.</summary>
+    /// <summary>Defers the deletion of the pages of subtrees.</summary>
     public static void AddSubtrees(KeySpace keys, string treeId, List<Subtree> subtrees) =>
         keys.Defer(new DeferredTask(TaskKind.CutSubtrees, $"{treeId}/{keys.NewId()}", StateOf(subtrees)));
 
-    /// <summary>Has the stale rows of a sorted set's index removed.</summary>
+    /// <summary>Defers the removal of the stale items of a sorted set's index.</summary>
     public static void AddIndexCleaning(KeySpace keys, string treeId)
     {
         // A pass that is under way goes on, or it might never reach the end. Another pass follows it.
-        byte[]? state = keys.ValueOf(InternalKeys.OfTask(TaskKind.CleanIndex, treeId));
+        byte[]? state = keys.ValueOf(SystemKeys.OfTask(TaskKind.CleanIndex, treeId));
         long cursor = state is null ? 0 : new PageReader(state).Number();
         long furtherPasses = cursor == 0 ? 0 : 1;
         keys.Defer(new DeferredTask(TaskKind.CleanIndex, treeId, StateOf([cursor, furtherPasses])));
@@ -35,12 +35,12 @@ internal static class TreeTasks
     /// </summary>
     public static byte[]? DropTree(DeferredTask task, KeySpace keys)
     {
-        HeadPage scanned = keys.Scan(
-            InternalKeys.PagesOf(task.Id),
+        HeaderPage scanned = keys.Scan(
+            SystemKeys.PagesOf(task.Id),
             Encoding.UTF8.GetString(task.State),
             MaxPagesPerStep
         );
-        foreach (EntryHead page in scanned.Heads)
+        foreach (EntryHeader page in scanned.Headers)
         {
             keys.DeleteExisting(page.Key);
         }
@@ -85,7 +85,7 @@ internal static class TreeTasks
     public static byte[]? CleanIndex(DeferredTask task, KeySpace keys, int pageBytes)
     {
         // Otherwise a page that the cleaning writes could outlive the deletion of its tree.
-        bool isBeingDropped = keys.Find(InternalKeys.OfTask(TaskKind.DropTree, task.Id)) is not null;
+        bool isBeingDropped = keys.Find(SystemKeys.OfTask(TaskKind.DropTree, task.Id)) is not null;
         if (isBeingDropped || keys.Find(StoredPages.KeyOf(task.Id, treeIndex: 0, number: 0)) is null)
         {
             return null;
@@ -95,9 +95,9 @@ internal static class TreeTasks
         var reader = new PageReader(task.State);
         long cursor = reader.Number();
         long furtherPasses = reader.Number();
-        cursor = new SortedSet(collection).CleanIndex(cursor, MaxIndexRowsPerStep);
+        cursor = new SortedSet(collection).CleanIndex(cursor, MaxIndexItemsPerStep);
         furtherPasses -= cursor == 0 ? 1 : 0;
-        return collection.HasStaleRows && furtherPasses >= 0 ? StateOf([cursor, furtherPasses]) : null;
+        return collection.HasStaleIndexItems && furtherPasses >= 0 ? StateOf([cursor, furtherPasses]) : null;
     }
 
     private static byte[] StateOf(List<Subtree> subtrees) =>

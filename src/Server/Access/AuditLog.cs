@@ -6,22 +6,21 @@ namespace Diststore.Server.Access;
 
 /// <summary>
 /// Logs refused requests and administrative requests. If <paramref name="includesWrites"/> is true, also logs each
-/// written key. A line has the name of a bearer token's owner, but never the token itself or a stored value.
+/// written key. A line has the name of an access token's owner, but never the token itself or a stored value.
 /// </summary>
 internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The logger category of all audit lines.</summary>
     public const string Category = "Diststore.Audit";
 
-    /// <summary>The text that a line shows if the request has no bearer token, no route or no key.</summary>
+    /// <summary>The text that a line shows if the request has no access token, no route or no key.</summary>
     public const string None = "-";
 
     private static readonly TimeSpan RefusalPeriod = TimeSpan.FromSeconds(1);
 
     private readonly ILogger _logger = loggers.CreateLogger(Category);
-    private readonly RefusalLimit _refusalLines = new(time, RefusalPeriod);
+    private readonly LogThrottle _refusalLines = new(time, RefusalPeriod);
 
-    /// <summary>True if each written key is logged.</summary>
     public bool IncludesWrites => includesWrites;
 
     /// <summary>Percent-encodes a key for the audit log. Slashes stay as they are.</summary>

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http.Features.Authentication;
 
 namespace Diststore.Server.Access;
 
-/// <summary>The owner of a bearer token.</summary>
+/// <summary>The owner of an access token.</summary>
 /// <param name="id">
 /// Identifies the owner, so that the idempotency keys of different owners cannot collide. For a token of the tokens
 /// file, the id is the token's name as UTF-8. For a token of the setting <c>Security:Tokens</c>, the id is the token's
@@ -24,7 +24,9 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// <summary>The name of the authentication scheme.</summary>
     public const string Scheme = "Bearer";
 
-    /// <summary>The <see cref="Name"/> that is shared by all tokens of the setting <c>Security:Tokens</c>.</summary>
+    /// <summary>
+    /// The <see cref="Name"/> that is shared by all access tokens of the setting <c>Security:Tokens</c>.
+    /// </summary>
     public const string NameOfSettingTokens = "Security:Tokens";
 
     private readonly CancellationTokenSource _revoked = new();
@@ -37,11 +39,11 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
 
     public string? Prefix => prefix;
 
-    /// <summary>A cancellation token that is cancelled when the bearer token is no longer valid.</summary>
+    /// <summary>A cancellation token that is cancelled when the access token is no longer valid.</summary>
     public CancellationToken Revoked => _revoked.Token;
 
     /// <summary>
-    /// Returns the owner of a request's bearer token; null if the request has no valid token, or needs none.
+    /// Returns the owner of a request's access token; null if the request has no valid token, or needs none.
     /// </summary>
     /// <remarks>
     /// Avoids <see cref="HttpContext.User"/>, which allocates an empty user for a request without one.
@@ -50,7 +52,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
         context.Features.Get<IHttpAuthenticationFeature>()?.User as TokenPrincipal;
 
     /// <summary>
-    /// Returns the name of the owner of a request's bearer token; null if <see cref="Of"/> finds no owner.
+    /// Returns the name of the owner of a request's access token; null if <see cref="Of"/> finds no owner.
     /// </summary>
     public static string? NameOf(HttpContext context) => Of(context)?.Name;
 

@@ -1,6 +1,6 @@
 namespace Diststore.Server.Access;
 
-/// <summary>The rights of a token. Each role includes those before it.</summary>
+/// <summary>The rights of an access token. Each role includes those before it.</summary>
 internal enum TokenRole
 {
     /// <summary>Reads values, lists keys, watches changes, and reads metrics and the cluster's state.</summary>

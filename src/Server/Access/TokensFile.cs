@@ -1,6 +1,6 @@
 namespace Diststore.Server.Access;
 
-/// <summary>A file of bearer tokens with owners and roles.</summary>
+/// <summary>A file of access tokens with owners and roles.</summary>
 public sealed class TokensFile : WatchedFiles
 {
     /// <summary>The maximum number of lines, including comments and empty lines.</summary>
@@ -8,7 +8,7 @@ public sealed class TokensFile : WatchedFiles
 
     // The maximum length of the file. A line with only a name, a role and a hash has at most 136 bytes, so MaxLines
     // such lines take 136,000 bytes. The rest is for comments, and for the key prefixes to which a line can limit its
-    // token.
+    // access token.
     private const int MaxBytes = 200 * 1024;
 
     private readonly SettingFile _file;
@@ -24,12 +24,12 @@ public sealed class TokensFile : WatchedFiles
     /// <summary>The path of the file.</summary>
     public string Path => _file.Path;
 
-    /// <summary>The tokens of the last valid version of the file.</summary>
+    /// <summary>The access tokens of the last valid version of the file.</summary>
     internal BearerTokens Tokens => _tokens;
 
     internal override string Description => $"{Path} has {Tokens.Count} tokens";
 
-    /// <summary>Opens a file of tokens.</summary>
+    /// <summary>Opens a file of access tokens.</summary>
     /// <exception cref="InvalidDataException">
     /// The file cannot be read or is invalid. The message is a sentence without a final period.
     /// </exception>

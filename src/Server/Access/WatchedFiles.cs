@@ -19,7 +19,7 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
 {
     // Changed content is loaded only after it has stayed the same for this time, because another program could still be
     // writing the file.
-    private static readonly TimeSpan SettlingTime = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan DebounceTime = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _gate = new();
     private string _lastHashOrError = ""; // the result of the last Read; guarded by _gate
@@ -32,7 +32,7 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     public string Setting => files[0].Setting;
 
     /// <summary>True if the files have changed but are invalid, so that the previous content is in use.</summary>
-    public bool IsOutdated => _loadError is not null;
+    public bool HasReloadFailed => _loadError is not null;
 
     /// <summary>The problems that an operator should act on, as sentences without final periods.</summary>
     public virtual IReadOnlyList<string> Warnings
@@ -61,7 +61,7 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     internal abstract string Description { get; }
 
     /// <summary>
-    /// Reads the files, and loads them if they have changed and then stayed the same for <see cref="SettlingTime"/>.
+    /// Reads the files, and loads them if they have changed and then stayed the same for <see cref="DebounceTime"/>.
     /// Compares their content, because a replaced file can have the same modification time and length.
     /// </summary>
     internal void Reload(TimeProvider time)
@@ -78,7 +78,7 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
             {
                 _loadError = null;
             }
-            else if (time.GetElapsedTime(_unchangedSince) >= SettlingTime)
+            else if (time.GetElapsedTime(_unchangedSince) >= DebounceTime)
             {
                 // After a failure, each later call tries to load the same content again, because a certificate that is
                 // not valid yet can become valid.

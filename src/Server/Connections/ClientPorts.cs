@@ -11,7 +11,7 @@ internal static class ClientPorts
 
     /// <summary>
     /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the statistics, and runs the
-    /// connections on the <see cref="HttpScheduler"/>.
+    /// connections on the <see cref="ClientScheduler"/>.
     /// </summary>
     /// <param name="listen">The port.</param>
     /// <param name="refusal">The bytes that a client gets if its connection is refused at the limit.</param>
@@ -19,7 +19,7 @@ internal static class ClientPorts
     {
         IServiceProvider services = listen.ApplicationServices;
         ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
-        HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
+        ClientScheduler scheduler = services.GetRequiredService<ClientScheduler>();
         RequestStats stats = services.GetRequiredService<RequestStats>();
         listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
         listen.Use(next => connection => stats.ServeAsync(connection, next));

@@ -30,11 +30,11 @@ internal sealed partial class ConnectionLimit(
     private readonly Lock _lock = new();
     private readonly HashSet<TrackedConnection> _open = []; // guarded by _lock
 
-    // Each RefusalLimit allows one log line per period and address. All clients are passed as IPAddress.None, so they
+    // Each LogThrottle allows one log line per period and address. All clients are passed as IPAddress.None, so they
     // share that one line.
-    private readonly RefusalLimit _connectionRefusalLines = new(time, LogPeriod);
-    private readonly RefusalLimit _subscriberRefusalLines = new(time, LogPeriod);
-    private readonly RefusalLimit _disconnectLines = new(time, LogPeriod);
+    private readonly LogThrottle _connectionRefusalLines = new(time, LogPeriod);
+    private readonly LogThrottle _subscriberRefusalLines = new(time, LogPeriod);
+    private readonly LogThrottle _disconnectLines = new(time, LogPeriod);
     private int _subscribers; // guarded by _lock
     private ITimer? _stopTimer;
 
@@ -43,7 +43,6 @@ internal sealed partial class ConnectionLimit(
     /// </summary>
     public int MaxSubscribers { get; } = Math.Max(1, maxConnections / 2);
 
-    /// <summary>The number of open connections.</summary>
     public int Count
     {
         get
@@ -55,7 +54,6 @@ internal sealed partial class ConnectionLimit(
         }
     }
 
-    /// <summary>The open connections.</summary>
     public TrackedConnection[] OpenConnections
     {
         get

@@ -24,19 +24,15 @@ internal sealed class ConnectionStats
     /// <summary>The bytes that the transport has taken, with those of TLS.</summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
-    /// <summary>Adds to the number of keys that were read.</summary>
     public void AddReads(int keys) => Interlocked.Add(ref _reads, keys);
 
     /// <summary>Adds to the number of keys whose read needed a call to another process.</summary>
     public void AddForwarded(int keys) => Interlocked.Add(ref _forwarded, keys);
 
-    /// <summary>Counts a request that writes.</summary>
     public void AddWrite() => Interlocked.Increment(ref _writes);
 
-    /// <summary>Counts a request that has failed.</summary>
     public void AddError() => Interlocked.Increment(ref _errors);
 
-    /// <summary>Counts bytes that were sent.</summary>
     public void AddSentBytes(long bytes) => Interlocked.Add(ref _sentBytes, bytes);
 
     /// <summary>Counts bytes that were received.</summary>

@@ -21,7 +21,6 @@ internal sealed class FrequentKeys(int capacity)
     /// <summary>The items, in no order.</summary>
     public IReadOnlyList<Item> Items => _items;
 
-    /// <summary>Counts reads of a key.</summary>
     public void Add(string key, double reads)
     {
         if (_indexes.TryGetValue(key, out int index))

@@ -14,7 +14,6 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
 
     public ConnectionContext Connection => connection;
 
-    /// <summary>The request counters of the connection.</summary>
     public ConnectionStats Stats { get; } = new();
 
     /// <summary>
@@ -60,7 +59,6 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
     public bool TryBeginRequest() => Interlocked.Increment(ref _runningRequests) > 0;
 
-    /// <summary>Ends a request.</summary>
     public void EndRequest()
     {
         Volatile.Write(ref _lastEndedAt, time.GetTimestamp());

@@ -35,7 +35,7 @@ public abstract record CommonSettings
 
     public abstract ClusterOptions Cluster { get; }
 
-    public CopiesOptions Copies { get; } = new();
+    public LocalCacheOptions LocalCache { get; } = new();
 
     public LimitsOptions Limits { get; } = new();
 
@@ -51,7 +51,7 @@ public abstract record CommonSettings
             ["Https"] = Https,
             ["Redis"] = Redis,
             ["Cluster"] = Cluster,
-            ["Copies"] = Copies,
+            ["LocalCache"] = LocalCache,
             ["Limits"] = Limits,
             ["Security"] = Security,
         };
@@ -110,7 +110,11 @@ public abstract record CommonSettings
     {
         get
         {
-            (string Name, int Port)[] settings = [("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort)];
+            (string Name, int Port)[] settings =
+            [
+                ("Redis:Port", Redis.Port),
+                ("Redis:LocalCachePort", Redis.LocalCachePort),
+            ];
             return settings.Where(static setting => setting.Port != 0);
         }
     }
@@ -121,8 +125,9 @@ public abstract record CommonSettings
         get
         {
             string port = Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}";
-            string copiesPort = Redis.CopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{Redis.CopiesPort}";
-            return port + copiesPort;
+            string localCachePort =
+                Redis.LocalCachePort == 0 ? "" : $"  Redis local cache {RedisAddress}:{Redis.LocalCachePort}";
+            return port + localCachePort;
         }
     }
 
@@ -135,7 +140,7 @@ public abstract record CommonSettings
         get
         {
             IReadOnlyList<string> ofCertificate = Certificate?.Warnings ?? [];
-            IReadOnlyList<string> ofTokens = TokensFile is { IsOutdated: true } ? TokensFile.Warnings : [];
+            IReadOnlyList<string> ofTokens = TokensFile is { HasReloadFailed: true } ? TokensFile.Warnings : [];
             return [.. ofCertificate, .. ofTokens];
         }
     }
@@ -162,8 +167,8 @@ public abstract record CommonSettings
         http.AuditsWrites = Security.AuditWrites;
         http.MaxValueBytes = (int)Limits.MaxValueBytes.Bytes;
         http.MaxConnections = Limits.MaxConnections;
-        http.MaxBytesInFlight = Limits.MaxBytesInFlight.Bytes;
-        http.MaxChangeStreams = Limits.MaxStreams;
+        http.MaxClientMemory = Limits.MaxClientMemory.Bytes;
+        http.MaxWatchers = Limits.MaxWatchers;
     }
 
     /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>
@@ -189,7 +194,7 @@ public abstract record CommonSettings
             {
                 var redisPort = new RedisPort(
                     new IPEndPoint(address, port),
-                    ReadsCopies: port == Redis.CopiesPort,
+                    UsesLocalCache: port == Redis.LocalCachePort,
                     Certificate,
                     RequiresTls: !Http.Enabled,
                     RedisUrl
@@ -224,7 +229,8 @@ public abstract record CommonSettings
         if (RedisPorts.Any() && !RedisAddress.Equals(Address))
         {
             Warnings.Add(
-                $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, because it needs no token. "
+                $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, "
+                    + "because it needs no access token. "
                     + "For clients on other machines, set Diststore:Security:TokensFile."
             );
         }
@@ -264,9 +270,9 @@ public abstract record CommonSettings
             yield return "Https:KeyFile is missing";
         }
 
-        if (Redis.Port != 0 && Redis.Port == Redis.CopiesPort)
+        if (Redis.Port != 0 && Redis.Port == Redis.LocalCachePort)
         {
-            yield return "Redis:Port and Redis:CopiesPort must differ";
+            yield return "Redis:Port and Redis:LocalCachePort must differ";
         }
 
         if (Redis.AnnouncedAddress is { } announced && !IsHostAndPort(announced))
@@ -274,14 +280,14 @@ public abstract record CommonSettings
             yield return "Redis:AnnouncedAddress takes a host, or host:port";
         }
 
-        if (Copies.MaxBytes.Bytes > 0 && Copies.MaxBytes.Bytes < ByteSize.FromMiB(1).Bytes)
+        if (LocalCache.MaxBytes.Bytes > 0 && LocalCache.MaxBytes.Bytes < ByteSize.FromMiB(1).Bytes)
         {
-            yield return "Copies:MaxBytes takes at least 1 MiB";
+            yield return "LocalCache:MaxBytes takes at least 1 MiB";
         }
 
-        if (Limits.MaxBytesInFlight.Bytes < 4 * Limits.MaxValueBytes.Bytes)
+        if (Limits.MaxClientMemory.Bytes < 4 * Limits.MaxValueBytes.Bytes)
         {
-            yield return "Limits:MaxBytesInFlight takes at least 4 times Limits:MaxValueBytes";
+            yield return "Limits:MaxClientMemory takes at least 4 times Limits:MaxValueBytes";
         }
 
         if (Security.Tokens is { } tokens && !tokens.TrueForAll(IsValidAccessToken))

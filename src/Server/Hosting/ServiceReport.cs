@@ -42,7 +42,7 @@ public sealed class ServiceReport(
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
     // A starting process may wait long for other nodes. This message extends the manager's timeout for the start, so
-    // that the manager does not end the process.
+    // that the manager does not kill the process.
     private static readonly string ExtendTimeoutMessage =
         "EXTEND_TIMEOUT_USEC=" + TimeSpan.FromSeconds(30).TotalMicroseconds.ToString(CultureInfo.InvariantCulture);
 

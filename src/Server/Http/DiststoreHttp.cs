@@ -63,14 +63,14 @@ public static class DiststoreHttp
             sockets.UnsafePreferInlineScheduling = true;
         });
         services.TryAddSingleton(TimeProvider.System);
-        services.AddSingleton(provider => new MemoryBudget(options.MaxBytesInFlight, Time(provider)));
+        services.AddSingleton(provider => new MemoryBudget(options.MaxClientMemory, Time(provider)));
         services.AddSingleton(provider => new ConnectionLimit(
             options.MaxConnections,
             provider.GetRequiredService<MemoryBudget>(),
             Time(provider),
             provider.GetRequiredService<ILogger<ConnectionLimit>>()
         ));
-        services.AddSingleton(static _ => new HttpScheduler());
+        services.AddSingleton(static _ => new ClientScheduler());
         services.AddSingleton<RequestStats>();
         services.AddSingleton<IRequestStats>(static provider => provider.GetRequiredService<RequestStats>());
         services.AddSingleton<IdempotentWriter>();
@@ -97,9 +97,10 @@ public static class DiststoreHttp
         }
         else
         {
-            // Without tokens every request is allowed, so UseAuthorizationIfTokensAreSet leaves out the authorization
-            // middleware. That middleware would make a read from local data about a third slower. The routes still name
-            // their roles, and without this option ASP.NET would throw because nothing checks those roles.
+            // Without access tokens every request is allowed, so UseAuthorizationIfTokensAreSet leaves out the
+            // authorization middleware. That middleware would make a read from local data about a third slower. The
+            // routes still name their roles, and without this option ASP.NET would throw because nothing checks those
+            // roles.
             services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
         }
 
@@ -148,7 +149,7 @@ public static class DiststoreHttp
             listen.Protocols = HttpProtocols.Http1;
             listen.UseLimits();
 
-            // TLS comes after UseLimits, which counts the connection and moves it to the HttpScheduler. So the
+            // TLS comes after UseLimits, which counts the connection and moves it to the ClientScheduler. So the
             // connection limit also covers connections in their handshake, and the slow handshake does not occupy the
             // thread pool.
             if (certificates is not null)

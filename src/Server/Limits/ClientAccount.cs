@@ -61,13 +61,13 @@ internal sealed class ClientAccount
     }
 
     /// <summary>Adds bytes. Returns false if they do not fit, even after stalled clients are disconnected.</summary>
-    public bool TryReserve(long bytes, Urgency urgency = Urgency.CanBeRefused) => TryAdd(bytes, urgency);
+    public bool TryReserve(long bytes, ReservationMode mode = ReservationMode.CanBeRefused) => TryAdd(bytes, mode);
 
     /// <summary>Adds bytes that cannot be refused. Other connections are closed until the bytes fit.</summary>
-    public void Charge(long bytes) => TryAdd(bytes, Urgency.Forced);
+    public void Charge(long bytes) => TryAdd(bytes, ReservationMode.Forced);
 
     /// <summary>Releases bytes that were reserved or charged.</summary>
-    public void Release(long bytes) => TryAdd(-bytes, Urgency.Forced);
+    public void Release(long bytes) => TryAdd(-bytes, ReservationMode.Forced);
 
     /// <summary>Releases all bytes and ends both transfers.</summary>
     public void Reset()
@@ -89,7 +89,7 @@ internal sealed class ClientAccount
         }
     }
 
-    private bool TryAdd(long bytes, Urgency urgency)
+    private bool TryAdd(long bytes, ReservationMode mode)
     {
         if (bytes == 0)
         {
@@ -100,7 +100,7 @@ internal sealed class ClientAccount
         {
             long total = _heldBytes + bytes;
             bool isFree = Math.Max(_heldBytes, total) <= FreeBytes;
-            if (!isFree && !_budget.TryResize(this, Math.Max(0, total - FreeBytes), urgency))
+            if (!isFree && !_budget.TryResize(this, Math.Max(0, total - FreeBytes), mode))
             {
                 return false;
             }

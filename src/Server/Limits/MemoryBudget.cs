@@ -1,7 +1,7 @@
 namespace Diststore.Server.Limits;
 
 /// <summary>The behaviour of a reservation at the limit.</summary>
-internal enum Urgency
+internal enum ReservationMode
 {
     /// <summary>
     /// The limit is three quarters of the budget. Otherwise watchers, subscribers or long pipelines would get the
@@ -17,7 +17,7 @@ internal enum Urgency
 }
 
 /// <summary>
-/// Limits the memory that all <see cref="ClientAccount"/>s hold together (<c>Limits:MaxBytesInFlight</c>), like
+/// Limits the memory that all <see cref="ClientAccount"/>s hold together (<c>Limits:MaxClientMemory</c>), like
 /// <c>maxmemory-clients</c> of Redis. No caller waits for memory, so there is no deadlock. Thread-safe.
 /// </summary>
 internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
@@ -26,17 +26,15 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
     private readonly Dictionary<ClientAccount, long> _reservations = []; // bytes, above zero; guarded by _lock
     private long _reservedBytes; // their sum; written under _lock
 
-    /// <summary>The limit in bytes.</summary>
     public long MaxBytes => maxBytes;
 
-    /// <summary>The clock.</summary>
     public TimeProvider Time => time;
 
     /// <summary>The bytes of all accounts, without their free ones.</summary>
     public long ReservedBytes => Volatile.Read(ref _reservedBytes);
 
     /// <summary>Sets the reservation of an account. Returns false if it is refused, or the account has ended.</summary>
-    public bool TryResize(ClientAccount account, long bytes, Urgency urgency)
+    public bool TryResize(ClientAccount account, long bytes, ReservationMode mode)
     {
         lock (_lock)
         {
@@ -49,13 +47,13 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
             long added = bytes - _reservations.GetValueOrDefault(account);
             if (added > 0 && _reservedBytes > 0)
             {
-                bool isForced = urgency == Urgency.Forced;
+                bool isForced = mode == ReservationMode.Forced;
                 if (!isForced && bytes > maxBytes / 2)
                 {
                     return false;
                 }
 
-                long limit = urgency == Urgency.CanPause ? maxBytes / 4 * 3 : maxBytes;
+                long limit = mode == ReservationMode.CanPause ? maxBytes / 4 * 3 : maxBytes;
                 bool fits = TryShrinkTo(limit - added, account, isForced);
                 if (!fits && !isForced)
                 {
@@ -79,7 +77,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
     {
         lock (_lock)
         {
-            bool wasOpen = TryResize(account, bytes: 0, Urgency.Forced);
+            bool wasOpen = TryResize(account, bytes: 0, ReservationMode.Forced);
             account.HasEnded = true;
             return wasOpen;
         }
@@ -92,7 +90,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
         {
             foreach (ClientAccount other in ListClosable(account, isForced))
             {
-                other.Close("other clients need its memory, see Limits:MaxBytesInFlight");
+                other.Close("other clients need its memory, see Limits:MaxClientMemory");
                 if (_reservedBytes <= bytes)
                 {
                     break;

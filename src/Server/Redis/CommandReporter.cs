@@ -12,7 +12,7 @@ namespace Diststore.Server.Redis;
 
 /// <summary>Reports finished commands to the metrics, the stats, the audit log and the log. Thread-safe.</summary>
 internal sealed partial class CommandReporter(
-    Backend backend,
+    RedisServices services,
     RedisInstruments instruments,
     AuditLog audit,
     RequestStats stats,
@@ -20,23 +20,23 @@ internal sealed partial class CommandReporter(
 )
 {
     // All clients are passed as IPAddress.None, so they share one line a minute.
-    private readonly RefusalLimit _setupLines = new(backend.Cluster.Time, TimeSpan.FromMinutes(1));
+    private readonly LogThrottle _setupLines = new(services.Cluster.Time, TimeSpan.FromMinutes(1));
 
     public void Report(Session session, TokenPrincipal? principal, ConnectionStats connection, QueuedCommand command)
     {
-        CommandRow row = command.Row!;
+        CommandSpec spec = command.Spec!;
         Failure? failure = command.Failure;
-        instruments.OnCommand(row, isError: failure is not null);
+        instruments.OnCommand(spec, isError: failure is not null);
 
         bool isDenied = failure is { IsDenied: true };
-        bool isFlush = row.Has(SessionFlags.Flush);
+        bool isFlush = spec.Has(SessionFlags.Flush);
         if (isDenied || isFlush || (command.MayWrite && audit.IncludesWrites))
         {
             audit.Record(
                 session.Peer.Address.Address,
                 principal,
                 "REDIS",
-                row.Name.ToUpperInvariant(),
+                spec.Name.ToUpperInvariant(),
                 [.. command.Keys.Select(AuditLog.Encode)],
                 failure?.Code ?? "OK",
                 isDenied

@@ -71,9 +71,9 @@ internal sealed class Dispatcher(Session session)
         {
             // While pushes wait, the queue must run empty.
             bool mayAdd = _queue.IsEmpty || session.Mailbox?.IsEmpty != false;
-            while (mayAdd && HasRequests && MayBegin(_requests.Peek(), out CommandRow? row))
+            while (mayAdd && HasRequests && MayBegin(_requests.Peek(), out CommandSpec? spec))
             {
-                _queue.Add(await BeginAsync(_requests.Dequeue(), row));
+                _queue.Add(await BeginAsync(_requests.Dequeue(), spec));
             }
 
             await _queue.ExecuteAsync();
@@ -100,9 +100,9 @@ internal sealed class Dispatcher(Session session)
         }
     }
 
-    private bool MayBegin(in RespRequest request, out CommandRow? row)
+    private bool MayBegin(in RespRequest request, out CommandSpec? spec)
     {
-        row = request.Error is null ? SessionCommands.Table.Find(request.Arguments) : request.Skipped;
+        spec = request.Error is null ? SessionCommands.Table.Find(request.Arguments) : request.Skipped;
         if (_queue.IsEmpty)
         {
             return true;
@@ -110,52 +110,52 @@ internal sealed class Dispatcher(Session session)
 
         return _queue.WantsMore
             && _settingsAfterExec is null
-            && !IsBarrier(row, request.Arguments)
+            && !IsBarrier(spec, request.Arguments)
             && session.Client.TryHold(furtherBytes: 0);
     }
 
-    private bool IsBarrier(CommandRow? row, byte[][] arguments)
+    private bool IsBarrier(CommandSpec? spec, byte[][] arguments)
     {
-        if (JoinsMulti(row))
+        if (JoinsMulti(spec))
         {
             return false;
         }
 
-        return row.Has(SessionFlags.Barrier)
+        return spec.Has(SessionFlags.Barrier)
             || (
-                row is CommandInfo { BlocksWith: { } blocks }
-                && row.Takes(arguments.Length)
+                spec is DataCommandSpec { BlocksWith: { } blocks }
+                && spec.MatchesArity(arguments.Length)
                 && blocks(arguments) is not null
             );
     }
 
-    private bool JoinsMulti(CommandRow? row) => session.Multi is not null && !row.Has(SessionFlags.ControlsMulti);
+    private bool JoinsMulti(CommandSpec? spec) => session.Multi is not null && !spec.Has(SessionFlags.ControlsMulti);
 
     // Returns the command for the queue. It is finished unless it needs the engine.
-    private async ValueTask<QueuedCommand> BeginAsync(RespRequest request, CommandRow? row)
+    private async ValueTask<QueuedCommand> BeginAsync(RespRequest request, CommandSpec? spec)
     {
         // The confirmations of subscriptions are pushes, which CLIENT REPLY does not suppress.
         bool isSilent =
-            session.ReplyMode != ReplyMode.On && !row.Has(SessionFlags.Setup | SessionFlags.WhileSubscribed);
-        var command = new QueuedCommand(request, row) { IsSilent = isSilent };
+            session.ReplyMode != ReplyMode.On && !spec.Has(SessionFlags.Setup | SessionFlags.WhileSubscribed);
+        var command = new QueuedCommand(request, spec) { IsSilent = isSilent };
         session.ReplyMode = session.ReplyMode == ReplyMode.Skip ? ReplyMode.On : session.ReplyMode;
-        session.LastCommand = row;
+        session.LastCommand = spec;
         bool isChecked = false;
         try
         {
-            Call.RequireNoError(request.Error);
+            CommandContext.RequireNoError(request.Error);
             Check(command);
             isChecked = true;
-            if (JoinsMulti(row))
+            if (JoinsMulti(spec))
             {
                 TransactionCommands.Queue(session, command);
-                command = new QueuedCommand(request, row: null) { Result = Queued, IsSilent = isSilent };
+                command = new QueuedCommand(request, spec: null) { Result = Queued, IsSilent = isSilent };
             }
-            else if (IsBarrier(row, command.Arguments))
+            else if (IsBarrier(spec, command.Arguments))
             {
                 await RunBarrierAsync(command);
             }
-            else if (ReferenceEquals(row, SessionCommands.Exec))
+            else if (ReferenceEquals(spec, SessionCommands.Exec))
             {
                 await ExecAsync(command);
             }
@@ -173,7 +173,7 @@ internal sealed class Dispatcher(Session session)
             }
         }
 
-        if (row?.Name is "client|reply" or "reset")
+        if (spec?.Name is "client|reply" or "reset")
         {
             command.IsSilent = session.ReplyMode != ReplyMode.On;
         }
@@ -190,7 +190,7 @@ internal sealed class Dispatcher(Session session)
     private void Check(QueuedCommand command)
     {
         byte[][] arguments = command.Arguments;
-        if (command.Row is not { } row)
+        if (command.Spec is not { } spec)
         {
             bool isKnown = SessionCommands.Table.Find(arguments[0]) is not null;
             throw new CommandException(
@@ -198,59 +198,62 @@ internal sealed class Dispatcher(Session session)
             );
         }
 
-        if (!row.Takes(arguments.Length))
+        if (!spec.MatchesArity(arguments.Length))
         {
-            throw new CommandException(Errors.Arity(row.Name));
+            throw new CommandException(Errors.Arity(spec.Name));
         }
 
         Rights rights = session.User.Rights;
-        Call.Require(rights > Rights.None || row.Has(SessionFlags.NoAuth), "NOAUTH Authentication required.");
-        Call.Require(
-            rights == Rights.Admin || !row.Has(SessionFlags.Admin),
-            "NOPERM this command needs a token with the role admin"
+        CommandContext.Require(
+            rights > Rights.None || spec.Has(SessionFlags.NoAuth),
+            "NOAUTH Authentication required."
         );
-        if (rights < Rights.Write && row.MayWrite)
+        CommandContext.Require(
+            rights == Rights.Admin || !spec.Has(SessionFlags.Admin),
+            "NOPERM this command needs an access token with the role admin"
+        );
+        if (rights < Rights.Write && spec.MayWrite)
         {
-            throw new CommandException($"NOPERM this token has no permissions to run the '{row.Name}' command");
+            throw new CommandException($"NOPERM this access token has no permissions to run the '{spec.Name}' command");
         }
 
-        if (session.IsResp2Subscriber && !row.Has(SessionFlags.WhileSubscribed))
+        if (session.IsResp2Subscriber && !spec.Has(SessionFlags.WhileSubscribed))
         {
             throw new CommandException(
-                $"ERR Can't execute '{row.Name}': "
+                $"ERR Can't execute '{spec.Name}': "
                     + "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
             );
         }
 
         int database = session.Multi?.Database ?? session.Settings.Database;
-        if (row is CommandInfo info)
+        if (spec is DataCommandSpec dataSpec)
         {
-            CheckData(command, info, database);
+            CheckData(command, dataSpec, database);
         }
-        else if (row.Name == "flushdb" && database > 0)
+        else if (spec.Name == "flushdb" && database > 0)
         {
             command.Keys = [Databases.PrefixOf(database)]; // for the audit log
         }
 
-        if (JoinsMulti(row))
+        if (JoinsMulti(spec))
         {
             TransactionCommands.CheckPart(session, command);
         }
 
-        session.FirstCommand ??= row.Has(SessionFlags.NoAuth) ? null : row;
+        session.FirstCommand ??= spec.Has(SessionFlags.NoAuth) ? null : spec;
     }
 
-    private void CheckData(QueuedCommand command, CommandInfo info, int database)
+    private void CheckData(QueuedCommand command, DataCommandSpec dataSpec, int database)
     {
         string prefix = session.User.Prefix;
-        if (info.Has(CommandFlags.Publish))
+        if (dataSpec.Has(CommandFlags.Publish))
         {
-            Call.RequireNoError(Channels.CheckMessage(prefix, command.Arguments));
+            CommandContext.RequireNoError(Channels.CheckMessage(prefix, command.Arguments));
         }
 
         // A transaction counts the keys of all its commands, and the watched keys.
-        int keyCount = info.Keys.CountIn(command.Arguments);
-        if (session.Multi is not null || info.Has(SessionFlags.ControlsMulti))
+        int keyCount = dataSpec.Keys.CountIn(command.Arguments);
+        if (session.Multi is not null || dataSpec.Has(SessionFlags.ControlsMulti))
         {
             keyCount += session.Watched.Count + (session.Multi?.KeyCount ?? 0);
         }
@@ -260,16 +263,16 @@ internal sealed class Dispatcher(Session session)
             throw new CommandException($"ERR a command or a transaction may have at most {Command.MaxKeys} keys");
         }
 
-        string? error = info.FindKeys(command.Arguments, database, prefix, out string[] keys);
+        string? error = dataSpec.FindKeys(command.Arguments, database, prefix, out string[] keys);
         command.Keys = keys;
-        Call.RequireNoError(error);
-        KeyScope? scope = info.Has(CommandFlags.Scans) ? new(database, prefix) : null;
-        command.Data = info.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
+        CommandContext.RequireNoError(error);
+        KeyScope? scope = dataSpec.Has(CommandFlags.Scans) ? new(database, prefix) : null;
+        command.Data = dataSpec.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
     }
 
     private void OnRefused(QueuedCommand command, in RespRequest request)
     {
-        if (session.Multi is not null && ReferenceEquals(command.Row, SessionCommands.Exec))
+        if (session.Multi is not null && ReferenceEquals(command.Spec, SessionCommands.Exec))
         {
             command.Failure = new Failure($"EXECABORT Transaction discarded because of: {command.Failure!.Text}");
             session.EndMulti();
@@ -278,7 +281,7 @@ internal sealed class Dispatcher(Session session)
         session.Multi?.Abort();
 
         // A web page can make a browser send an HTTP request whose body has commands. Those commands must not run.
-        bool looksLikeHttp = request.Arguments is [byte[] name, ..] && Call.Option(name) is "POST" or "HOST:";
+        bool looksLikeHttp = request.Arguments is [byte[] name, ..] && CommandContext.Option(name) is "POST" or "HOST:";
         session.IsClosing |= request.ClosesIfRefused || looksLikeHttp;
     }
 
@@ -287,12 +290,12 @@ internal sealed class Dispatcher(Session session)
         command.IsForwarded = true;
         try
         {
-            bool runsAlways = command.Row.Has(SessionFlags.Setup) || command.Row.Has(SessionFlags.NoAuth);
-            Call.Require(runsAlways || !session.HasFailed, Failure.EarlierFailed.Text);
-            command.Result = command.Row switch
+            bool runsAlways = command.Spec.Has(SessionFlags.Setup) || command.Spec.Has(SessionFlags.NoAuth);
+            CommandContext.Require(runsAlways || !session.HasFailed, Failure.EarlierFailed.Text);
+            command.Result = command.Spec switch
             {
-                SessionCommand => await RunHandlerAsync(command),
-                CommandInfo { BlocksWith: { } blocks } => await new BlockingCommand(
+                SessionCommandSpec => await RunHandlerAsync(command),
+                DataCommandSpec { BlocksWith: { } blocks } => await new BlockingCommand(
                     session,
                     blocks(command.Arguments)!.Value
                 ).ExecuteAsync(command.Data!, command.IsSilent),
@@ -304,17 +307,17 @@ internal sealed class Dispatcher(Session session)
         {
             command.Failure = new Failure(error.Message);
             session.HasFailed |= command.Failure.IsOfCluster;
-            session.HasWatchFailed |= command.Row!.Name == "watch" && session.Multi is null;
+            session.HasWatchFailed |= command.Spec!.Name == "watch" && session.Multi is null;
         }
 
-        await session.Backend.YieldAsync();
+        await session.Services.YieldAsync();
     }
 
     private async ValueTask<CommandResult> RunHandlerAsync(QueuedCommand command)
     {
         _reply.Clear();
         _reply.Protocol = session.Replies.Protocol;
-        await ((SessionCommand)command.Row!).Handle(session, command.Arguments, _reply);
+        await ((SessionCommandSpec)command.Spec!).Handle(session, command.Arguments, _reply);
         return new CommandResult(CommandStatus.Ok, _reply.Take());
     }
 
@@ -326,7 +329,10 @@ internal sealed class Dispatcher(Session session)
         SessionSettings before = session.Settings;
         try
         {
-            Call.Require(multi.Parts is not null, "EXECABORT Transaction discarded because of previous errors.");
+            CommandContext.Require(
+                multi.Parts is not null,
+                "EXECABORT Transaction discarded because of previous errors."
+            );
             if (session.HasWatchFailed)
             {
                 exec.Result = await RunHandlerAsync(exec);
@@ -339,8 +345,11 @@ internal sealed class Dispatcher(Session session)
             {
                 parts.Add(part.Data ?? await RunPartAsync(part));
                 replyBytes += part.Data is null ? parts[^1].SizeBytes : 0;
-                Call.Require(replyBytes <= Command.MaxBytes, "EXECABORT the replies of this transaction exceed 4 MiB");
-                Call.Require(session.Client.TryHold((int)replyBytes), Failure.NoMemory.Text);
+                CommandContext.Require(
+                    replyBytes <= Command.MaxBytes,
+                    "EXECABORT the replies of this transaction exceed 4 MiB"
+                );
+                CommandContext.Require(session.Client.TryHold((int)replyBytes), Failure.NoMemory.Text);
             }
 
             exec.Data = TransactionCommands.ToCommand(session, [.. parts]);
@@ -356,7 +365,7 @@ internal sealed class Dispatcher(Session session)
 
     private async ValueTask<Command> RunPartAsync(QueuedCommand part)
     {
-        await session.Backend.YieldAsync(); // a transaction can have thousands of handlers
+        await session.Services.YieldAsync(); // a transaction can have thousands of handlers
         try
         {
             return new ImmediateReply((await RunHandlerAsync(part)).Reply!);
@@ -385,7 +394,7 @@ internal sealed class Dispatcher(Session session)
         // After an unknown outcome, the keys may have changed too.
         if (command.Data is { IsQuery: false })
         {
-            session.Backend.Tracker.OnWritten(command.Keys);
+            session.Services.Tracker.OnWritten(command.Keys);
         }
 
         TrackReads(command); // again, because an earlier write of its group may just have invalidated them
@@ -403,7 +412,7 @@ internal sealed class Dispatcher(Session session)
             command.Failure = command.Data!.Work == CommandWork.Script ? ScriptFailure : new Failure(error);
         }
 
-        if (command.Row is not null)
+        if (command.Spec is not null)
         {
             session.Client.Report(command);
         }
@@ -434,11 +443,11 @@ internal sealed class Dispatcher(Session session)
     {
         if (failure.IsOfCluster)
         {
-            session.Group.LastFailure.Record(session.Backend.Cluster.Time);
+            session.Group.LastFailure.Record(session.Services.Cluster.Time);
         }
 
         // A client library repeats its setup commands only when it connects again.
-        bool isSetup = command.Row.Has(SessionFlags.Setup);
+        bool isSetup = command.Spec.Has(SessionFlags.Setup);
         command.ClosesConnection = isSetup && (failure.IsOfCluster || failure.Code == "OOM");
         session.IsClosing |= command.ClosesConnection || (isSetup && failure.Text == Failure.MaxClients);
         if (!command.IsSilent && !command.ClosesConnection)
@@ -455,7 +464,7 @@ internal sealed class Dispatcher(Session session)
             IEnumerable<Command> reads = (data.Parts ?? [data]).Where(static part =>
                 part.IsQuery || part.Work == CommandWork.Script
             );
-            session.Backend.Tracker.Track(tracking, reads.SelectMany(static part => part.AllKeys));
+            session.Services.Tracker.Track(tracking, reads.SelectMany(static part => part.AllKeys));
         }
     }
 }

@@ -29,13 +29,13 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public static readonly TimeSpan MemoryRetryPause = TimeSpan.FromMilliseconds(50);
 
     private readonly ConnectionContext _connection;
-    private readonly RedisServices _services;
+    private readonly ConnectionServices _connectionServices;
     private readonly TrackedConnection _tracked;
     private readonly CancellationToken _stopping;
     private readonly RespReader _reader;
     private readonly Session _session;
     private readonly Dispatcher _dispatcher;
-    private readonly Acknowledgements _acknowledgements;
+    private readonly PopDeliveryTracker _popDeliveryTracker;
 
     private long _reservedBytes; // without those of the write loop
     private Task _sending = Task.CompletedTask; // the write loop
@@ -47,30 +47,30 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private volatile bool _hasOutputEnded; // true if the write loop has found that the client has gone
     private bool _isSubscriber; // true while ConnectionLimit counts this client as a subscriber
 
-    public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
+    public RedisConnection(ConnectionContext connection, ConnectionServices connectionServices, bool usesLocalCache)
     {
         _connection = connection;
-        _services = services;
+        _connectionServices = connectionServices;
         _tracked = connection.Features.GetRequiredFeature<TrackedConnection>();
         _stopping = connection
             .Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>()
             .ConnectionClosedRequested;
-        _reader = new RespReader(Backend.MaxValueBytes, totalBytes => TryHold(totalBytes - _reader!.HeldBytes));
+        _reader = new RespReader(Services.MaxValueBytes, totalBytes => TryHold(totalBytes - _reader!.HeldBytes));
         var peer = new Peer(
             (IPEndPoint)connection.RemoteEndPoint!,
             connection.LocalEndPoint!,
             Disconnect: () => ThreadPool.UnsafeQueueUserWorkItem(_ => connection.Abort(), state: null),
             connection.ConnectionClosed
         );
-        _session = new Session(Backend, this, peer, readsCopies);
+        _session = new Session(Services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(_session);
-        _acknowledgements = new Acknowledgements(connection, _tracked.Stats, _session, Time);
-        Backend.Sessions[_session.Id] = _session;
+        _popDeliveryTracker = new PopDeliveryTracker(connection, _tracked.Stats, _session, Time);
+        Services.Sessions[_session.Id] = _session;
     }
 
-    private Backend Backend => _services.Backend;
+    private RedisServices Services => _connectionServices.Services;
 
-    private TimeProvider Time => Backend.Cluster.Time;
+    private TimeProvider Time => Services.Cluster.Time;
 
     private PipeReader Input => _connection.Transport.Input;
 
@@ -100,14 +100,14 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            // The client has gone, or the connection was aborted: at a limit, or because its token was revoked.
+            // The client has gone, or the connection was aborted: at a limit, or because its access token was revoked.
             _isAborted = exception is OperationCanceledException;
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        Backend.Sessions.TryRemove(_session.Id, out _);
+        Services.Sessions.TryRemove(_session.Id, out _);
         _session.StopListening();
         StopCountingAsSubscriber();
         if (!_sending.IsCompleted)
@@ -117,7 +117,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         await _sending.IgnoreFailure();
         await _onRevoked.DisposeAsync();
-        await _acknowledgements.EndAsync(isCutOff: _isAborted || _stopping.IsCancellationRequested);
+        await _popDeliveryTracker.EndAsync(isCutOff: _isAborted || _stopping.IsCancellationRequested);
         if (_stopping.IsCancellationRequested)
         {
             // Otherwise each restart would hand out jobs twice that their workers have finished.
@@ -127,8 +127,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public User? Authenticate(string name, string? token)
     {
-        bool isOpen = _services.Tokens.AllowsEveryRequest;
-        TokenPrincipal? principal = token is null ? null : _services.Tokens.Find($"Bearer {token}");
+        bool isOpen = _connectionServices.Tokens.AllowsEveryRequest;
+        TokenPrincipal? principal = token is null ? null : _connectionServices.Tokens.Find($"Bearer {token}");
         bool isUnknown = token is not null && principal is null && !isOpen;
         if (isUnknown || (name != "default" && name != principal?.Name))
         {
@@ -145,23 +145,23 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _principal = principal;
         _tracked.IsAuthenticated = rights > Rights.None;
         _reader.IsAuthenticated = rights > Rights.None;
-        _services.Stats.SetTokenName(_tracked.Stats, principal?.Name);
+        _connectionServices.Stats.SetTokenName(_tracked.Stats, principal?.Name);
         _onRevoked.Unregister();
         _onRevoked = principal?.Revoked.Register(_connection.Abort) ?? default;
         return new User(principal?.Name ?? "default", principal?.Prefix ?? "", rights);
     }
 
     public bool TryHold(int furtherBytes, bool isWriteDone = false) =>
-        TryHold(furtherBytes, isWriteDone ? Urgency.Forced : Urgency.CanBeRefused) || isWriteDone;
+        TryHold(furtherBytes, isWriteDone ? ReservationMode.Forced : ReservationMode.CanBeRefused) || isWriteDone;
 
     public bool TryBecomeSubscriber()
     {
-        _isSubscriber = _isSubscriber || _services.Connections.TryAddSubscriber();
+        _isSubscriber = _isSubscriber || _connectionServices.Connections.TryAddSubscriber();
         return _isSubscriber;
     }
 
     public void Report(QueuedCommand command) =>
-        _services.Reporter.Report(_session, _principal, _tracked.Stats, command);
+        _connectionServices.Reporter.Report(_session, _principal, _tracked.Stats, command);
 
     public async Task<bool> WaitAsync(Task task)
     {
@@ -178,19 +178,19 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             // Takes at most 1 MiB at once, so that other connections get their turn.
             int maxWaitingBytes = Math.Min(_session.WaitingBytes + CommandQueue.MaxBytes, MaxBacklogBytes);
             hasRoom = Receive(await read, maxWaitingBytes) || HasRoomForCommand(MaxBacklogBytes);
-            await Backend.YieldAsync();
+            await Services.YieldAsync();
             isDone = task.IsCompleted;
         }
 
         return hasRoom && !_hasInputEnded && !_stopping.IsCancellationRequested;
     }
 
-    public Task<bool> ConfirmRepliesAsync() => _acknowledgements.ConfirmAsync();
+    public Task<bool> ConfirmRepliesAsync() => _popDeliveryTracker.ConfirmAsync();
 
-    private bool TryHold(int furtherBytes, Urgency urgency)
+    private bool TryHold(int furtherBytes, ReservationMode mode)
     {
         long missing = Math.Max(0, HeldBytes + furtherBytes - _reservedBytes);
-        if (!Account.TryReserve(missing, urgency))
+        if (!Account.TryReserve(missing, mode))
         {
             return false;
         }
@@ -227,7 +227,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             if (canSend.IsCompleted)
             {
-                await Backend.YieldAsync();
+                await Services.YieldAsync();
             }
             else
             {
@@ -238,7 +238,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             bool? hasMemory = _dispatcher.ReadyMailbox?.TryMoveTo(
                 _session.Replies,
                 RespWriter.MaxKeptBytes / 2,
-                bytes => TryHold(bytes, Urgency.CanPause)
+                bytes => TryHold(bytes, ReservationMode.CanPause)
             );
             Send();
             if (hasMemory == false)
@@ -264,7 +264,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _tracked.Stats.AddBytes(taken);
             if (taken > 0)
             {
-                _acknowledgements.OnInput();
+                _popDeliveryTracker.OnInput();
             }
 
             bool isStopping = read.IsCanceled && _stopping.IsCancellationRequested;
@@ -309,11 +309,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return true;
         }
 
-        // Without a token, each command runs before the next one is read, because it may be AUTH. The reservation
-        // covers an inline command, or the reader's next growth. So reading pauses before a command would be refused.
+        // Without an access token, each command runs before the next one is read, because it may be AUTH. The
+        // reservation covers an inline command, or the reader's next growth. So reading pauses before a command would
+        // be refused.
         return _reader.IsAuthenticated
             && _session.WaitingBytes < maxWaitingBytes
-            && TryHold(RespReader.MaxLineBytes + (3 * _reader.HeldBytes), Urgency.CanPause);
+            && TryHold(RespReader.MaxLineBytes + (3 * _reader.HeldBytes), ReservationMode.CanPause);
     }
 
     // Executes all waiting commands. For ConnectionLimit they are one request, which a subscriber never ends.
@@ -327,7 +328,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         long? endingSince = null;
         while (_dispatcher.HasCommands)
         {
-            // A client without a token must not use the memory of all clients.
+            // A client without an access token must not use the memory of all clients.
             while (!Send() && !(_reader.IsAuthenticated && _dispatcher.HasRoomForReplies(_sendingBytes)))
             {
                 await WaitUntilSentAsync();
@@ -361,7 +362,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
             if (_dispatcher.HasCommands)
             {
-                await Backend.YieldAsync();
+                await Services.YieldAsync();
             }
         }
 
@@ -383,7 +384,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _tracked.EndRequest();
         }
 
-        _services.Stats.CollectAllIfDue(_tracked);
+        _connectionServices.Stats.CollectAllIfDue(_tracked);
     }
 
     private void StopCountingAsSubscriber()
@@ -391,7 +392,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         if (_isSubscriber)
         {
             _isSubscriber = false;
-            _services.Connections.RemoveSubscriber();
+            _connectionServices.Connections.RemoveSubscriber();
         }
     }
 
@@ -409,7 +410,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _reservedBytes -= reserved;
             _sendingBytes = replies.Length;
             _sending = WriteAsync(replies.Written, reserved, isLast: !_dispatcher.HasCommands);
-            _acknowledgements.OnSending(_sending);
+            _popDeliveryTracker.OnSending(_sending);
             replies.Clear();
         }
 

@@ -13,7 +13,7 @@ internal sealed class RedisInstruments
 
     // For each command, a count for each of the Outcomes. Interlocked.
     private readonly Dictionary<string, long[]> _counts = SessionCommands
-        .Table.All.SelectMany(static row => (row.Subcommands?.All ?? []).Append(row))
+        .Table.All.SelectMany(static spec => (spec.Subcommands?.All ?? []).Append(spec))
         .ToDictionary(static command => command.Name, static _ => new long[Outcomes.Length]);
 
     public RedisInstruments(IMeterFactory meters, ServerOptions options)
@@ -28,8 +28,8 @@ internal sealed class RedisInstruments
         );
     }
 
-    public void OnCommand(CommandRow row, bool isError) =>
-        Interlocked.Increment(ref _counts[row.Name][isError ? 1 : 0]);
+    public void OnCommand(CommandSpec spec, bool isError) =>
+        Interlocked.Increment(ref _counts[spec.Name][isError ? 1 : 0]);
 
     public long CountCommands() => _counts.Values.Sum(static counts => counts.Sum());
 

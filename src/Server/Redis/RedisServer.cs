@@ -24,13 +24,15 @@ namespace Diststore.Server.Redis;
 
 /// <summary>A port for the Redis protocol.</summary>
 /// <param name="Endpoint">The address and the port.</param>
-/// <param name="ReadsCopies">If true, reads may return copies. Otherwise reads return the newest value.</param>
+/// <param name="UsesLocalCache">
+/// If true, reads may come from the local cache. Otherwise reads return the newest value.
+/// </param>
 /// <param name="Certificates">If set, a connection that begins with a TLS handshake gets TLS.</param>
 /// <param name="RequiresTls">If true, connections without TLS are refused.</param>
 /// <param name="Announced">The address of this process for clients of Sentinel. All ports have the same one.</param>
 public sealed record RedisPort(
     IPEndPoint Endpoint,
-    bool ReadsCopies,
+    bool UsesLocalCache,
     CertificateFiles? Certificates = null,
     bool RequiresTls = false,
     Uri? Announced = null
@@ -57,27 +59,27 @@ public static class RedisServer
     )
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.TryAddSingleton(services => new Backend(
+        builder.Services.TryAddSingleton(services => new RedisServices(
             store(services),
             services.GetService<TimeProvider>() ?? TimeProvider.System,
             Random.Shared,
-            services.GetRequiredService<ILogger<Backend>>(),
+            services.GetRequiredService<ILogger<RedisServices>>(),
             services.GetRequiredService<ServerOptions>().MaxValueBytes,
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
         )
         {
             AllowsFlush = allowsFlush,
-            YieldAsync = YieldOn(services.GetRequiredService<HttpScheduler>()),
+            YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
             CountCommands = services.GetRequiredService<RedisInstruments>().CountCommands,
         });
         builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
-        builder.Services.TryAddSingleton<RedisServices>();
+        builder.Services.TryAddSingleton<ConnectionServices>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
     }
 
-    private static Func<ValueTask> YieldOn(HttpScheduler scheduler) => async () => await scheduler.Yield();
+    private static Func<ValueTask> YieldOn(ClientScheduler scheduler) => async () => await scheduler.Yield();
 
     private static void Configure(ListenOptions listen, RedisPort port)
     {
@@ -136,9 +138,9 @@ public static class RedisServer
 
     private static async Task ServeAsync(ConnectionContext connection, IServiceProvider services, RedisPort port)
     {
-        RedisServices shared = services.GetRequiredService<RedisServices>();
-        shared.Backend.Announcer.StartOnce(port.Announced);
-        await using var redis = new RedisConnection(connection, shared, port.ReadsCopies);
+        ConnectionServices shared = services.GetRequiredService<ConnectionServices>();
+        shared.Services.Announcer.StartOnce(port.Announced);
+        await using var redis = new RedisConnection(connection, shared, port.UsesLocalCache);
         await redis.RunAsync();
     }
 
@@ -160,8 +162,8 @@ public static class RedisServer
 }
 
 /// <summary>The services that all connections of a host share.</summary>
-internal sealed record RedisServices(
-    Backend Backend,
+internal sealed record ConnectionServices(
+    RedisServices Services,
     CommandReporter Reporter,
     TokenAuthenticator Tokens,
     ConnectionLimit Connections,

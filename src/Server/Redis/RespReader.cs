@@ -43,7 +43,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private int _argumentLength; // of the current argument
     private long _argumentBytesToCome; // of the current argument, with its line end; 0 before its "$" line
     private Failure? _skipFailure; // the reason why the current command is skipped; null if it is not
-    private CommandRow? _skipped; // the row of the skipped command; null if its name was not complete
+    private CommandSpec? _skipped; // the spec of the skipped command; null if its name was not complete
 
     /// <summary>True if the client has authenticated, or needs no access token.</summary>
     public bool IsAuthenticated { get; set; }

@@ -25,7 +25,6 @@ internal static class ConfigFile
         return Parse(path, new MemoryStream(content, 0, length));
     }
 
-    /// <summary>Parses the content of a file.</summary>
     public static IConfiguration Parse(string path, Stream json)
     {
         try

@@ -9,8 +9,8 @@ public sealed class ServerOptions
     /// <summary>Allows any host in <see cref="AllowedHosts"/>.</summary>
     public const string AnyHost = "*";
 
-    /// <summary>The upper bound of <see cref="MaxChangeStreams"/>.</summary>
-    public const int MaxStreamsUpperBound = 100_000;
+    /// <summary>The upper bound of <see cref="MaxWatchers"/>.</summary>
+    public const int MaxWatchersUpperBound = 100_000;
 
     internal const string Localhost = "localhost";
 
@@ -30,7 +30,7 @@ public sealed class ServerOptions
     /// </summary>
     public IReadOnlyList<string> Tokens { get; set; } = [];
 
-    /// <summary>A file of bearer tokens with roles. Changes of the file take effect without a restart.</summary>
+    /// <summary>A file of access tokens with roles. Changes of the file take effect without a restart.</summary>
     public TokensFile? TokensFile { get; set; }
 
     /// <summary>If true, the audit log has a line for each written key; default false.</summary>
@@ -52,13 +52,13 @@ public sealed class ServerOptions
     /// The maximum memory for request bodies and responses, in bytes; default 256 MiB. Beyond this limit, requests
     /// return 503. The limit must be at least four times <see cref="MaxValueBytes"/>.
     /// </summary>
-    public long MaxBytesInFlight { get; set; } = 256L * 1024 * 1024;
+    public long MaxClientMemory { get; set; } = 256L * 1024 * 1024;
 
     /// <summary>
     /// The maximum number of change streams, which are responses to watchers of the change feed; default 1,000. Further
     /// watchers get 503.
     /// </summary>
-    public int MaxChangeStreams { get; set; } = 1000;
+    public int MaxWatchers { get; set; } = 1000;
 
     /// <summary>True if requests need an access token.</summary>
     internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;

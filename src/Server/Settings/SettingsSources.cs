@@ -39,7 +39,6 @@ internal static class SettingsSources
         return builder.AddEnvironmentVariables().AddInMemoryCollection(ValuesOf(arguments)).Build();
     }
 
-    /// <summary>Returns whether this is the name of a known section.</summary>
     public static bool IsKnownSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
 
     // Returns all settings of a source, to copy them. AddConfiguration is not used, because it would skip empty values.

@@ -23,7 +23,7 @@ internal sealed class DuplicateNodeCheck(
     TimeProvider time
 )
 {
-    /// <summary>The longest wait for a former incarnation of this node to end, or to be declared dead.</summary>
+    /// <summary>The longest wait for a former incarnation of this node to stop, or to be declared dead.</summary>
     public static readonly TimeSpan FormerIncarnationTimeout = TimeSpan.FromSeconds(30);
 
     // If a node with another name does not reply, its store id is unknown and could equal this node's. After this time,

@@ -8,7 +8,6 @@ namespace Diststore.Silo.Hosting;
 /// <summary>The loggers for a node's text log, and the events that the node records for operators.</summary>
 internal sealed record NodeLog(ILoggerFactory Loggers, EventLog Events);
 
-/// <summary>The logs of all nodes of the process.</summary>
 internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDisposable
 {
     private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(node.Node.Name, console))];

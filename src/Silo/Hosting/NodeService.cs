@@ -5,7 +5,7 @@ using Diststore.Silo.Settings;
 
 namespace Diststore.Silo.Hosting;
 
-/// <summary>Receives the exception that ended a node. Called from any thread, perhaps more than once.</summary>
+/// <summary>Receives the exception that stopped a node. Called from any thread, perhaps more than once.</summary>
 internal delegate void NodeFailureHandler(Exception exception);
 
 /// <summary>

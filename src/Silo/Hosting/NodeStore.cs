@@ -50,7 +50,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// <summary>
     /// Reopens the store if it has failed or has to be quarantined. Call it before the host starts again.
     /// </summary>
-    /// <param name="failure">The reason why the last incarnation of the node ended.</param>
+    /// <param name="failure">The reason why the last incarnation of the node stopped.</param>
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
     public async Task ReopenIfNeededAsync(Exception? failure)
     {

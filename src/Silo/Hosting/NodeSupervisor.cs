@@ -149,18 +149,18 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, MaxRestartPause.TotalSeconds);
             }
 
-            await EndHostAsync(orderly: false);
+            await StopAndDisposeHostAsync(orderly: false);
             await _outageServer.StartAsync();
             await Task.Delay(pause, _time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     /// <summary>Stops the node in an orderly way: HTTP first, then the node, then its silo.</summary>
-    public Task StopAsync() => EndHostAsync(orderly: true);
+    public Task StopAsync() => StopAndDisposeHostAsync(orderly: true);
 
     public async ValueTask DisposeAsync()
     {
-        await EndHostAsync(orderly: false);
+        await StopAndDisposeHostAsync(orderly: false);
         await _outageServer.StopAsync();
         await _store.DisposeAsync();
     }
@@ -245,7 +245,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         {
             // The silo has joined the membership already. An orderly stop makes the silo leave; otherwise the node
             // would count as down.
-            await EndHostAsync(orderly: true);
+            await StopAndDisposeHostAsync(orderly: true);
             throw;
         }
     }
@@ -267,7 +267,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     // Stops and disposes the current host, if there is one. Logs errors and does not throw them.
-    private async Task EndHostAsync(bool orderly)
+    private async Task StopAndDisposeHostAsync(bool orderly)
     {
         WebApplication? host = Interlocked.Exchange(ref _host, null);
         if (host is null)
@@ -296,8 +296,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
-    // Runs a step of ending the host, and only logs an exception of that step. If the exception were thrown, it would
-    // hide the reason why the node ended.
+    // Runs a step of stopping the host, and only logs an exception of that step. If the exception were thrown, it would
+    // hide the reason why the node stopped.
     private async Task RunAndLogFailureAsync(Func<Task> step)
     {
         try

@@ -145,7 +145,7 @@ internal static class OfflineOperations
     private static MasterView CreateFirstView(SiloSettings settings, NewClusterStore store) =>
         new(
             Epoch: store.State.HighestEpoch + 1,
-            History: Guid.NewGuid(),
+            Timeline: Guid.NewGuid(),
             Primary: new MasterId(settings.Node.Name, store.StoreId, IncarnationId: Guid.NewGuid()),
             Other: null,
             OtherInSync: false,

@@ -3,7 +3,7 @@ using Diststore.Grains;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// Receives fatal errors of a silo. The default handler of Orleans ends the process. This handler lets
+/// Receives fatal errors of a silo. The default handler of Orleans exits the process. This handler lets
 /// <see cref="NodeSupervisor"/> restart the host, while other nodes of the process keep running.
 /// </summary>
 internal sealed class SiloFault : IFatalErrorHandler

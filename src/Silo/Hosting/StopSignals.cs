@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// Handles termination signals. The first one starts an orderly stop, the second one ends the process.
+/// Handles termination signals. The first one starts an orderly stop, the second one terminates the process.
 /// </summary>
 internal sealed class StopSignals : IDisposable
 {
@@ -33,7 +33,7 @@ internal sealed class StopSignals : IDisposable
     {
         if (!_stop.IsCancellationRequested)
         {
-            // By default, the signal would end the process. Suppress that for the first signal only.
+            // By default, the signal would terminate the process. Suppress that for the first signal only.
             context.Cancel = true;
             _stop.Cancel();
         }

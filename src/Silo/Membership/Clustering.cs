@@ -25,7 +25,6 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     /// <summary>The nodes that are down, and the names of the voters.</summary>
     public Roster Roster { get; } = new(voterAddress);
 
-    /// <summary>The storage of the masters' view.</summary>
     protected MetadataViewStorage Views { get; } = new(metadata, TimeProvider.System);
 
     /// <summary>
@@ -44,7 +43,7 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     {
         if (settings.Cluster.Join.Count == 0)
         {
-            return new LoneCluster(loggers);
+            return new StandaloneCluster(loggers);
         }
 
         return await VotersCluster.StartAsync(settings, loggers, events);

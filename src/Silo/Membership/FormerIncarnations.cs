@@ -7,15 +7,15 @@ namespace Diststore.Silo.Membership;
 
 /// <summary>
 /// Removes a node's former silos at other endpoints from the membership. If the whole cluster stops, its last silos
-/// cannot leave. Orleans lets no silo join until these have given no sign of life for 15 s, unless they had the
-/// endpoint of a new silo.
+/// cannot leave. Orleans lets no silo join until these have sent no IAmAlive for 15 s, unless they had the endpoint of
+/// a new silo.
 /// </summary>
 internal static class FormerIncarnations
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromMilliseconds(500);
 
     /// <summary>
-    /// Declares each silo of this name dead that has given no sign of life since the voters started, and accepts no
+    /// Declares each silo of this name dead that has sent no IAmAlive since the voters started, and accepts no
     /// connection. Any other silo may be a running node that has the same name by mistake.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No majority of the voters answers.</exception>
@@ -30,8 +30,8 @@ internal static class FormerIncarnations
             .Where(silo => !silo.Endpoint.Equals(own));
         foreach (SiloAddress silo in formerSilos)
         {
-            SignsOfLife signs = await metadata.GetSignsAsync();
-            bool hasReported = signs.Latest.Any(sign => sign.Member == silo.ToParsableString());
+            IAmAliveTable reports = await metadata.GetIAmAliveTableAsync();
+            bool hasReported = reports.Latest.Any(report => report.Member == silo.ToParsableString());
             if (!hasReported && !await AcceptsConnectionAsync(silo.Endpoint))
             {
                 await table.DeclareDeadAsync(silo);

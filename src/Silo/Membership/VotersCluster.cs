@@ -23,7 +23,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     private const string FirstViewFileName = "first-view.json";
 
     // The time for which a restored node observes whether the former masters still run. It is long enough for a running
-    // master to give a sign of life, and for the registry to store the committed position.
+    // master to send an IAmAlive, and for the registry to store the committed position.
     private static readonly TimeSpan ObservationTime =
         DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
@@ -119,7 +119,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         CancellationToken stop
     )
     {
-        SignsOfLife signsBefore = await voter.Metadata.GetSignsAsync();
+        IAmAliveTable reportsBefore = await voter.Metadata.GetIAmAliveTableAsync();
         await Task.Delay(ObservationTime, TimeProvider.System, stop);
         MetadataValue metadata = await voter.Metadata.GetAsync();
         Guid currentTag = metadata.View.Tag;
@@ -135,7 +135,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             throw RecordRefusal($"{stored.View?.Primary.Name} was elected just now");
         }
 
-        if (await FindLiveMasterAsync(signsBefore, stored.View) is { } master)
+        if (await FindLiveMasterAsync(reportsBefore, stored.View) is { } master)
         {
             throw RecordRefusal($"the master {master.Name} runs with its data");
         }
@@ -193,13 +193,13 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         }
     }
 
-    // Returns an in-sync master whose latest sign of life is not yet in signsBefore, or null. The times in the
-    // signs are not compared with this machine's clock, because the clocks may be wrong.
-    private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife signsBefore, MasterView? view)
+    // Returns an in-sync master whose latest IAmAlive is not yet in reportsBefore, or null. The times in the reports
+    // are not compared with this machine's clock, because the clocks may be wrong.
+    private async Task<MasterId?> FindLiveMasterAsync(IAmAliveTable reportsBefore, MasterView? view)
     {
-        SignsOfLife signsNow = await voter.Metadata.GetSignsAsync();
-        SignOfLife[] newSigns = [.. signsNow.Latest.Except(signsBefore.Latest)];
-        return view?.InSyncSet.FirstOrDefault(master => newSigns.Any(sign => sign.StoreId == master.StoreId));
+        IAmAliveTable reportsNow = await voter.Metadata.GetIAmAliveTableAsync();
+        IAmAlive[] newReports = [.. reportsNow.Latest.Except(reportsBefore.Latest)];
+        return view?.InSyncSet.FirstOrDefault(master => newReports.Any(report => report.StoreId == master.StoreId));
     }
 
     public override ValueTask DisposeAsync() => voter.DisposeAsync();

@@ -29,6 +29,5 @@ internal sealed class DatagramInstruments
         _dropped.Add(1, _nodeTag, reason);
     }
 
-    /// <summary>Counts a socket error while sending or receiving.</summary>
     public void Failed() => _failed.Add(1, _nodeTag);
 }

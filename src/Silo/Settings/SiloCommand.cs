@@ -151,7 +151,6 @@ internal sealed class SiloCommand : DaemonCommand
                 );
             }
 
-            // Tokens are the parser's term for the option's values. A flag such as --empty has none.
             string argument = given.Tokens.Count == 1 ? given.Tokens[0].Value : "";
             request = new OfflineRequest(action, argument, isDryRun);
         }

@@ -66,9 +66,9 @@ internal sealed record SiloSettings : CommonSettings
                 + $"so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
     // An item that is no number gives 0, which Validate refuses.
-    private int[] CacheGroups =>
+    private int[] EvictableDatabases =>
         [
-            .. Redis.CacheDatabases.Select(static text =>
+            .. Redis.EvictableDatabases.Select(static text =>
                 int.TryParse(text, CultureInfo.InvariantCulture, out int number) ? number : 0
             ),
         ];
@@ -100,9 +100,9 @@ internal sealed record SiloSettings : CommonSettings
         {
             settings.Redis.Port = FirstRedisPort;
 
-            // Redis.Port and Redis.CopiesPort each begin a range with one port for each node. The second range begins
-            // behind the first, and at least 10 ports above Redis.Port.
-            settings.Redis.CopiesPort = FirstRedisPort + Math.Max(10, nodeCount.Value);
+            // Redis.Port and Redis.LocalCachePort each begin a range with one port for each node. The second range
+            // begins behind the first, and at least 10 ports above Redis.Port.
+            settings.Redis.LocalCachePort = FirstRedisPort + Math.Max(10, nodeCount.Value);
         }
 
         // A placeholder, which ForNode replaces. Load validates Node.Name, and the default, the machine's host name,
@@ -137,10 +137,10 @@ internal sealed record SiloSettings : CommonSettings
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
             DataMaxBytes = Data.MaxBytes.Bytes,
-            CacheGroups = CacheGroups,
+            EvictableDatabases = EvictableDatabases,
             LocalMaxBytes = Data.LocalMaxBytes.Bytes,
-            CopiesMaxBytes = Copies.MaxBytes.Bytes,
-            MaxStaleness = Copies.MaxStaleness.Value,
+            LocalCacheMaxBytes = LocalCache.MaxBytes.Bytes,
+            MaxStaleness = LocalCache.MaxStaleness.Value,
             WhoHasTimeout = TimeSpan.FromMilliseconds(Multicast.TimeoutMilliseconds),
             IsEligible = Masters.Eligible,
             MinInSync = Masters.MinInSync,
@@ -183,14 +183,14 @@ internal sealed record SiloSettings : CommonSettings
             yield return $"{section}:Port can be 0 on a gateway only";
         }
 
-        if (Copies.MaxBytes.Bytes == 0)
+        if (LocalCache.MaxBytes.Bytes == 0)
         {
-            yield return "Copies:MaxBytes can be 0 on a gateway only";
+            yield return "LocalCache:MaxBytes can be 0 on a gateway only";
         }
 
-        if (CacheGroups.Any(group => group is < 1 or >= KeyGroups.Count || Data.MaxBytes.Bytes == 0))
+        if (EvictableDatabases.Any(group => group is < 1 or >= DatabasePrefixes.Count || Data.MaxBytes.Bytes == 0))
         {
-            yield return "Redis:CacheDatabases takes numbers from 1 to 15, and needs Data:MaxBytes";
+            yield return "Redis:EvictableDatabases takes numbers from 1 to 15, and needs Data:MaxBytes";
         }
 
         if (Cluster.Join.Count == 0 && !Masters.Eligible)
@@ -235,7 +235,7 @@ internal sealed record SiloSettings : CommonSettings
             Redis = Redis with
             {
                 Port = Redis.Port == 0 ? 0 : Redis.Port + index,
-                CopiesPort = Redis.CopiesPort == 0 ? 0 : Redis.CopiesPort + index,
+                LocalCachePort = Redis.LocalCachePort == 0 ? 0 : Redis.LocalCachePort + index,
             },
         };
 

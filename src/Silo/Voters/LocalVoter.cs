@@ -20,14 +20,14 @@ internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter
         IReadOnlyDictionary<Guid, long> counts
     ) => RunAsync(v => v.AcceptAsync(id, ballot, value, counts));
 
-    public Task<VoterReply> KeepCountsAsync(Guid id, IReadOnlyDictionary<Guid, long> counts) =>
-        RunAsync(v => v.KeepCountsAsync(id, counts));
+    public Task<VoterReply> SaveWriteCountsAsync(Guid id, IReadOnlyDictionary<Guid, long> counts) =>
+        RunAsync(v => v.SaveWriteCountsAsync(id, counts));
 
     public Task<MetadataValue> GetAsync() => RunAsync(static v => v.GetAsync());
 
-    public Task<ChangeReply> ChangeAsync(MetadataChange change) => RunAsync(v => v.ChangeAsync(change));
+    public Task<ProposalReply> ChangeAsync(MetadataChange change) => RunAsync(v => v.ChangeAsync(change));
 
-    public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => RunAsync(v => v.ReportAliveAsync(own));
+    public Task<IAmAliveTable> ReportAliveAsync(IAmAlive? own) => RunAsync(v => v.ReportAliveAsync(own));
 
     public Task<VoterInfo> StartNewClusterAsync(long generation) => RunAsync(v => v.StartNewClusterAsync(generation));
 

@@ -9,7 +9,7 @@ namespace Diststore.Silo.Voters;
 /// Stores Orleans' membership table as a document of the cluster metadata. The document has a <em>tag</em>, a random id
 /// that changes with each write. The tag is the ETag of the table and of all rows. Rows need no ETags of their own,
 /// because each change of a row changes the table's version anyway. A silo's periodic report that it is alive
-/// (<see cref="SignOfLife"/>) does not change the document: the voters keep these reports in memory.
+/// (<see cref="IAmAlive"/>) does not change the document: the voters keep these reports in memory.
 /// </summary>
 /// <param name="metadata">The client for the cluster metadata.</param>
 /// <param name="storeId">Returns the id of this node's store.</param>
@@ -70,7 +70,7 @@ public sealed class MetadataMembershipTable(
         return wasDown;
     }
 
-    /// <summary>Declares a silo dead that has ended without leaving. Does nothing if it is dead already.</summary>
+    /// <summary>Declares a silo dead that has stopped without leaving. Does nothing if it is dead already.</summary>
     public Task DeclareDeadAsync(SiloAddress silo) =>
         EditAsync(document =>
         {
@@ -122,7 +122,7 @@ public sealed class MetadataMembershipTable(
     /// <inheritdoc/>
     public Task UpdateIAmAlive(MembershipEntry entry)
     {
-        var report = new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId());
+        var report = new IAmAlive(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId());
         return metadata.ReportAliveAsync(report);
     }
 
@@ -163,7 +163,7 @@ public sealed class MetadataMembershipTable(
         MetadataDocument stored = (await metadata.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
         roster?.OnRead(document);
-        SignsOfLife aliveReports = await metadata.GetSignsAsync();
+        IAmAliveTable aliveReports = await metadata.GetIAmAliveTableAsync();
         Dictionary<string, DateTime> reportTimes = aliveReports.Latest.ToDictionary(
             static report => report.Member,
             static report => report.Time
@@ -202,8 +202,8 @@ public sealed class MetadataMembershipTable(
         MembershipDocument document = Parse(stored);
         var row = MembershipRow.Of(entry);
 
-        // Orleans sets the status Stopping only if a silo ends without an orderly shutdown. HasFailed records that, and
-        // stays set when a later write of the row changes the status to Dead.
+        // Orleans sets the status Stopping only if a silo stops without an orderly shutdown. HasFailed records that,
+        // and stays set when a later write of the row changes the status to Dead.
         bool wasMarkedAsFailed = document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed);
         row = row with { HasFailed = wasMarkedAsFailed || row.Status == SiloStatus.Stopping };
 
@@ -255,8 +255,8 @@ public sealed class MetadataMembershipTable(
     {
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(next, VoterJson.Default.MembershipDocument);
         var change = new DocumentChange(Guid.NewGuid(), DocumentKind.Membership, stored.Tag, content);
-        ChangeReply reply = await metadata.ChangeAsync(change);
-        return reply.Outcome == ChangeOutcome.Done;
+        ProposalReply reply = await metadata.ChangeAsync(change);
+        return reply.Outcome == ProposalOutcome.Done;
     }
 }
 
@@ -305,9 +305,9 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 /// <summary>
 /// The row of one incarnation of a silo: Orleans' <see cref="MembershipEntry"/> as it is stored in JSON. <c>Silo</c> is
 /// the silo's address, and <c>Name</c> the node's name. <c>Role</c> holds no role, but the address of the node's voter.
-/// <c>Start</c> is the time of the silo's start. <c>Alive</c> is the time of the silo's last sign of life, as of the
-/// last write of the row. In <c>Votes</c>, silos declare this silo dead; these votes have nothing to do with the
-/// cluster's voters.
+/// <c>Start</c> is the time of the silo's start. <c>Alive</c> is the time of the silo's last IAmAlive, as of the last
+/// write of the row. In <c>Votes</c>, silos declare this silo dead; these votes have nothing to do with the cluster's
+/// voters.
 /// </summary>
 internal sealed record MembershipRow(
     string Silo,
@@ -326,7 +326,7 @@ internal sealed record MembershipRow(
     /// <summary>The last time at which the silo was alive, according to this row alone.</summary>
     public DateTime LastAlive => Alive > Start ? Alive : Start;
 
-    /// <summary>True if the silo has ended itself without an orderly shutdown.</summary>
+    /// <summary>True if the silo has stopped itself without an orderly shutdown.</summary>
     public bool HasFailed { get; init; }
 
     /// <summary>The time of the last vote for the silo's death.</summary>
@@ -356,7 +356,7 @@ internal sealed record MembershipRow(
         );
     }
 
-    /// <param name="alive">The time of the silo's last report that it is alive.</param>
+    /// <param name="alive">The time of the silo's last IAmAlive.</param>
     public MembershipEntry ToEntry(DateTime alive) =>
         new()
         {

@@ -56,13 +56,13 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
         var document = new ViewDocument(next, committed);
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(document, ViewJson.Default.ViewDocument);
         var change = new DocumentChange(Guid.NewGuid(), DocumentKind.View, expectedTag, content);
-        ChangeReply reply = await CallVotersAsync(() => metadata.ChangeAsync(change));
-        if (reply.Outcome == ChangeOutcome.Unknown)
+        ProposalReply reply = await CallVotersAsync(() => metadata.ChangeAsync(change));
+        if (reply.Outcome == ProposalOutcome.Unknown)
         {
             throw new IOException("The view may have been stored, and was changed again since.");
         }
 
-        return reply.Outcome == ChangeOutcome.Done;
+        return reply.Outcome == ProposalOutcome.Done;
     }
 
     private bool WasReadRecently(Guid tag) =>

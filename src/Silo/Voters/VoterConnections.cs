@@ -172,16 +172,16 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             IReadOnlyDictionary<Guid, long> counts
         ) => CallAsync<VoterReply>("accept", new VoterCall(voter, ballot, value, Counts: counts));
 
-        public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
+        public Task<VoterReply> SaveWriteCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
             CallAsync<VoterReply>("counts", new VoterCall(voter, Counts: counts));
 
         public Task<MetadataValue> GetAsync() => CallAsync<MetadataValue>("get", new VoterCall());
 
-        public Task<ChangeReply> ChangeAsync(MetadataChange change) =>
-            CallAsync<ChangeReply>("change", new VoterCall(Change: change));
+        public Task<ProposalReply> ChangeAsync(MetadataChange change) =>
+            CallAsync<ProposalReply>("change", new VoterCall(Change: change));
 
-        public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) =>
-            CallAsync<SignsOfLife>("alive", new VoterCall(Alive: own));
+        public Task<IAmAliveTable> ReportAliveAsync(IAmAlive? own) =>
+            CallAsync<IAmAliveTable>("alive", new VoterCall(Alive: own));
 
         public Task<VoterInfo> StartNewClusterAsync(long generation) =>
             CallAsync<VoterInfo>("new", new VoterCall(Generation: generation));

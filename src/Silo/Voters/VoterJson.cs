@@ -11,9 +11,9 @@ namespace Diststore.Silo.Voters;
     MaxDepth = 16,
     RespectNullableAnnotations = true
 )]
-[JsonSerializable(typeof(ChangeReply))]
+[JsonSerializable(typeof(ProposalReply))]
 [JsonSerializable(typeof(MembershipDocument))]
-[JsonSerializable(typeof(SignsOfLife))]
+[JsonSerializable(typeof(IAmAliveTable))]
 [JsonSerializable(typeof(VoterCall))]
 [JsonSerializable(typeof(VoterInfo))]
 [JsonSerializable(typeof(VoterReply))]
@@ -38,7 +38,7 @@ internal sealed record VoterCall(
     Ballot Ballot = default,
     MetadataValue? Value = null,
     MetadataChange? Change = null,
-    SignOfLife? Alive = null,
+    IAmAlive? Alive = null,
     long Generation = 0,
     IReadOnlyDictionary<Guid, long>? Counts = null
 );

@@ -113,14 +113,14 @@ public sealed class VoterOperator : IDisposable
         ]);
 
         // Several names can resolve to one voter.
-        IEnumerable<ListedVoter> rows = repliesOfJoinList
+        IEnumerable<ListedVoter> listed = repliesOfJoinList
             .Concat(repliesOfOtherVoters)
-            .Select(reply => ToOutputRow(voters, address: reply.Key, info: reply.Value))
+            .Select(reply => ToListedVoter(voters, address: reply.Key, info: reply.Value))
             .DistinctBy(static voter => voter.Address);
-        return JsonSerializer.Serialize(new VoterList(rows), OutputJson.Default.VoterList);
+        return JsonSerializer.Serialize(new VoterList(listed), OutputJson.Default.VoterList);
     }
 
-    private static ListedVoter ToOutputRow(VoterSet? voters, string address, VoterInfo? info)
+    private static ListedVoter ToListedVoter(VoterSet? voters, string address, VoterInfo? info)
     {
         VoterId? voter = FindVoter(voters?.All ?? [], address, info);
         string role = RoleOf(voter, voters, info);
@@ -221,8 +221,8 @@ public sealed class VoterOperator : IDisposable
         }
 
         var change = new VotersChange(Tag: Guid.NewGuid(), Expected: current.Number, Members: next);
-        ChangeReply reply = await metadata.ChangeAsync(change);
-        if (reply.Outcome != ChangeOutcome.Done)
+        ProposalReply reply = await metadata.ChangeAsync(change);
+        if (reply.Outcome != ProposalOutcome.Done)
         {
             throw new ConfigurationException("The voters have changed meanwhile. Look at them, and try again.");
         }

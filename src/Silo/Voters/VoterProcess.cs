@@ -215,7 +215,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         var logFilter = new RetryLog();
         while (true)
         {
-            VoterId[] others = await _scheduledVoter.RunAsync(static voter => voter.FindVotersThatMissThisOneAsync());
+            VoterId[] others = await _scheduledVoter.RunAsync(static voter =>
+                voter.FindVotersThatCannotCallBackAsync()
+            );
             if (others.Length == 0)
             {
                 _notCountedReason = null;

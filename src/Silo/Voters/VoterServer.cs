@@ -17,7 +17,6 @@ internal static class VoterServer
 
     private const int MaxConnections = 2000;
 
-    /// <summary>Configures Kestrel to listen on the voter's endpoint.</summary>
     public static void Listen(WebApplicationBuilder builder, IPEndPoint endpoint, IReadOnlyList<string> clusterKeys)
     {
         // Replace ASP.NET's ActivitySource with a source to which no exporter listens. Otherwise each call to a voter
@@ -43,7 +42,6 @@ internal static class VoterServer
         });
     }
 
-    /// <summary>Serves a request.</summary>
     public static async Task ServeAsync(HttpContext context, IVoter voter)
     {
         // Without a cluster key, a malicious web page could make a browser call this port. Such a request always has
@@ -95,7 +93,7 @@ internal static class VoterServer
                 value,
                 counts
             ),
-            "/counts" when call.Counts is { } counts => await voter.KeepCountsAsync(call.Voter, counts),
+            "/counts" when call.Counts is { } counts => await voter.SaveWriteCountsAsync(call.Voter, counts),
             "/get" => await voter.GetAsync(),
             "/change" when call.Change is { } change && IsComplete(change) => await voter.ChangeAsync(change),
             "/alive" => await voter.ReportAliveAsync(call.Alive),

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace Diststore.Storage.Bindings;
 
-/// <summary>Options of the database or of a column family, see <see cref="EngineOptions"/>.</summary>
+/// <summary>Options of the database or of a column family, see <see cref="RocksDbOptions"/>.</summary>
 internal sealed class DatabaseOptions : IDisposable
 {
     // Registers how RocksDB's native library is found. The registration must precede the first native call. It belongs
@@ -36,25 +36,25 @@ internal sealed class DatabaseOptions : IDisposable
 /// Options of reads. Keep a reference to this object while RocksDB reads, because the finalizer frees the native
 /// options.
 /// </summary>
-internal sealed class EngineReadOptions
+internal sealed class RocksDbReadOptions
 {
     /// <param name="snapshot">The snapshot to read; null for the current rows.</param>
     /// <param name="fillCache">
     /// False for a scan, which would evict the blocks that reads of single keys need from the block cache.
     /// </param>
-    public EngineReadOptions(Snapshot? snapshot = null, bool fillCache = true)
+    public RocksDbReadOptions(Snapshot? snapshot = null, bool fillCache = true)
     {
         Native.rocksdb_readoptions_set_verify_checksums(Handle, 1);
         Native.rocksdb_readoptions_set_fill_cache(Handle, fillCache ? (byte)1 : (byte)0);
         Native.rocksdb_readoptions_set_snapshot(Handle, snapshot?.Handle ?? 0);
     }
 
-    ~EngineReadOptions() => Native.rocksdb_readoptions_destroy(Handle);
+    ~RocksDbReadOptions() => Native.rocksdb_readoptions_destroy(Handle);
 
     public nint Handle { get; } = Native.rocksdb_readoptions_create();
 
     /// <summary>Reads only from memory. Reads that need the disk return the error "Result incomplete".</summary>
-    public EngineReadOptions SetMemoryOnly()
+    public RocksDbReadOptions SetMemoryOnly()
     {
         Native.rocksdb_readoptions_set_read_tier(Handle, 1); // kBlockCacheTier
         return this;
@@ -69,7 +69,6 @@ internal sealed class WriteOptions
     ~WriteOptions() => Native.rocksdb_writeoptions_destroy(Handle);
 }
 
-/// <summary>A snapshot of the database.</summary>
 internal sealed class Snapshot(nint db) : IDisposable
 {
     public nint Handle { get; } = Native.rocksdb_create_snapshot(db);
@@ -118,9 +117,9 @@ internal sealed unsafe class WriteBatch : IDisposable
 /// <summary>
 /// Iterates over rows. An error looks like the end of the rows, so check <see cref="TakeError"/> at the end.
 /// </summary>
-internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineReadOptions options) : IDisposable
+internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, RocksDbReadOptions options) : IDisposable
 {
-    private readonly EngineReadOptions _options = options; // held only so that the finalizer does not run too early
+    private readonly RocksDbReadOptions _options = options; // held only so that the finalizer does not run too early
     private nint _handle = Native.rocksdb_create_iterator_cf(db.Handle, options.Handle, db[family]);
 
     public bool IsValid => Native.rocksdb_iter_valid(_handle) != 0;

@@ -9,7 +9,7 @@ namespace Diststore.Storage.Bindings;
 internal sealed unsafe class RocksDb : IDisposable
 {
     private readonly nint[] _families; // native handles, indexed by ColumnFamily
-    private readonly EngineReadOptions _readOptions = new();
+    private readonly RocksDbReadOptions _readOptions = new();
 
     private RocksDb(nint handle, nint[] families)
     {
@@ -32,9 +32,9 @@ internal sealed unsafe class RocksDb : IDisposable
     public static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly = false)
     {
         ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
-        using DatabaseOptions databaseOptions = EngineOptions.Database(blockCacheBytes);
-        DatabaseOptions[] familyOptions = EngineOptions.Families(families, blockCacheBytes);
-        string[] names = EngineOptions.Names;
+        using DatabaseOptions databaseOptions = RocksDbOptions.Database(blockCacheBytes);
+        DatabaseOptions[] familyOptions = RocksDbOptions.Families(families, blockCacheBytes);
+        string[] names = RocksDbOptions.Names;
         nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
         nint[] familyHandles = new nint[families.Length]; // the native call below fills this array
         nint db;
@@ -91,7 +91,7 @@ internal sealed unsafe class RocksDb : IDisposable
     /// <exception cref="RocksDbException">The database cannot be read.</exception>
     public static bool HasAllFamilies(string path)
     {
-        using DatabaseOptions options = EngineOptions.Database();
+        using DatabaseOptions options = RocksDbOptions.Database();
         nint error = 0;
         nint* names = Native.rocksdb_list_column_families(options.Handle, path, out nuint count, ref error);
         RocksDbException.ThrowIf(error);
@@ -102,7 +102,7 @@ internal sealed unsafe class RocksDb : IDisposable
         }
 
         Native.rocksdb_list_column_families_destroy(names, count);
-        return found.IsSupersetOf(EngineOptions.Names);
+        return found.IsSupersetOf(RocksDbOptions.Names);
     }
 
     public nint this[ColumnFamily family] => _families[(int)family];
@@ -136,7 +136,7 @@ internal sealed unsafe class RocksDb : IDisposable
     }
 
     /// <summary>Iterates over rows in key order.</summary>
-    public Iterator Scan(ColumnFamily family, EngineReadOptions options) => new(this, family, options);
+    public Iterator Scan(ColumnFamily family, RocksDbReadOptions options) => new(this, family, options);
 
     public Snapshot Snapshot() => new(Handle);
 
@@ -168,7 +168,6 @@ internal sealed unsafe class RocksDb : IDisposable
     }
 }
 
-/// <summary>An error of RocksDB.</summary>
 internal sealed class RocksDbException(string message) : Exception(message)
 {
     /// <summary>

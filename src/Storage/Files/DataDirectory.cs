@@ -18,10 +18,10 @@ namespace Diststore.Storage.Files;
 public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut);
 
 /// <summary>
-/// The data directory of a store. Besides the files of RocksDB (the engine), the directory has a lock file, a file that
-/// records damage, the quarantined stores (<see cref="QuarantineFolders"/>), and the <em>watermark</em>. The watermark
-/// is a file that records how far the engine's write-ahead log (WAL) and manifest were written. The engine alone would
-/// not notice if the WAL or the manifest has lost its end.
+/// The data directory of a store. Besides the files of RocksDB, the directory has a lock file, a file that records
+/// damage, the quarantined stores (<see cref="QuarantineFolders"/>), and the <em>watermark</em>. The watermark is a
+/// file that records how far RocksDB's write-ahead log (WAL) and manifest were written. RocksDB alone would not notice
+/// if the WAL or the manifest has lost its end.
 /// </summary>
 public sealed class DataDirectory : IDisposable
 {
@@ -29,7 +29,7 @@ public sealed class DataDirectory : IDisposable
     private const string WatermarkName = "diststore.mark";
     private const string DamageName = "diststore.damaged";
 
-    // The watermark file has four numbers: the engine's sequence of the last fsynced write, that of the last write that
+    // The watermark file has four numbers: RocksDB's sequence of the last fsynced write, that of the last write that
     // the operating system received, the number in the manifest's file name, and the manifest's length. Each number is
     // followed by its bitwise complement, so that ReadNumber detects a changed byte. The file ends with the boot id
     // (see BootId).
@@ -44,8 +44,8 @@ public sealed class DataDirectory : IDisposable
     private const int MaxNewStoreWalBytes = 256; // a new store has written only its identity row
     private const string ManifestPrefix = "MANIFEST-";
 
-    // All files of a store except diststore.lock ("LOCK" and "LOG" are the engine's own lock and text log). The files
-    // are deleted and moved in the order of this list. The watermark comes last, so after an interruption the folder is
+    // All files of a store except diststore.lock ("LOCK" and "LOG" are RocksDB's own lock and text log). The files are
+    // deleted and moved in the order of this list. The watermark comes last, so after an interruption the folder is
     // still recognized as the remains of a store.
     private static readonly string[] StoreFilePatterns =
     [
@@ -81,12 +81,12 @@ public sealed class DataDirectory : IDisposable
         _lockFile = lockFile;
     }
 
-    /// <summary>True if the folder has the file <c>CURRENT</c>, the engine's pointer to all its other files.</summary>
+    /// <summary>True if the folder has the file <c>CURRENT</c>, RocksDB's pointer to all its other files.</summary>
     public bool HasCurrentFile => File.Exists(Path.Combine(_path, "CURRENT"));
 
     /// <summary>
     /// True if the folder has a watermark, a table file or a WAL file, even an empty one. A manifest does not count,
-    /// because the engine creates the manifest before <c>CURRENT</c> and the WAL. So a manifest alone means that the
+    /// because RocksDB creates the manifest before <c>CURRENT</c> and the WAL. So a manifest alone means that the
     /// creation of the store was interrupted.
     /// </summary>
     public bool HasWatermarkOrDataFiles =>
@@ -103,7 +103,7 @@ public sealed class DataDirectory : IDisposable
         || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewStoreWalBytes;
 
     /// <summary>
-    /// The last recorded length of the engine's manifest, in bytes. The manifest grows with each new or deleted table
+    /// The last recorded length of RocksDB's manifest, in bytes. The manifest grows with each new or deleted table
     /// file.
     /// </summary>
     public long ManifestLength { get; private set; }
@@ -272,7 +272,7 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>
     /// Reads the watermark, and compares the manifest's length with the recorded one. The caller compares the returned
-    /// sequence with the engine's. A recorded number that is missing or damaged counts as 0, and so requires nothing of
+    /// sequence with RocksDB's. A recorded number that is missing or damaged counts as 0, and so requires nothing of
     /// the store.
     /// </summary>
     public DurableWatermark ReadWatermark()
@@ -339,9 +339,7 @@ public sealed class DataDirectory : IDisposable
         return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
     }
 
-    /// <summary>
-    /// Writes a new watermark with the engine's current sequence, and keeps the file open and locked.
-    /// </summary>
+    /// <summary>Writes a new watermark with RocksDB's current sequence, and keeps the file open and locked.</summary>
     public void CreateDurableWatermark(long sequence)
     {
         _watermarkFile = File.OpenHandle(
@@ -366,8 +364,8 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// Records the engine's sequence of the last fsynced write. Does not fsync the watermark file: after a power loss
-    /// the file may have an older, lower sequence, which is still a valid minimum.
+    /// Records RocksDB's sequence of the last fsynced write. Does not fsync the watermark file: after a power loss the
+    /// file may have an older, lower sequence, which is still a valid minimum.
     /// </summary>
     public void RecordFsynced(long sequence)
     {
@@ -375,7 +373,7 @@ public sealed class DataDirectory : IDisposable
         RecordManifestLength();
     }
 
-    /// <summary>Records the engine's sequence of the last write that the operating system received.</summary>
+    /// <summary>Records RocksDB's sequence of the last write that the operating system received.</summary>
     public void RecordWritten(long sequence) => WriteWatermarkField(sequence, WrittenSequenceOffset);
 
     /// <summary>Unlocks the folder.</summary>
@@ -396,7 +394,7 @@ public sealed class DataDirectory : IDisposable
         _lockFile.Dispose();
     }
 
-    // Fsyncs the manifest first, because the engine may not have fsynced the manifest's latest record yet. Otherwise,
+    // Fsyncs the manifest first, because RocksDB may not have fsynced the manifest's latest record yet. Otherwise,
     // after a power loss, an intact manifest could be shorter than the recorded length.
     private void RecordManifestLength()
     {

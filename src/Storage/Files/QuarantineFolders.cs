@@ -3,29 +3,29 @@ using System.Globalization;
 namespace Diststore.Storage.Files;
 
 /// <summary>
-/// The quarantined stores of a data directory, each in a folder of its own below <c>kept</c>. To quarantine a store,
-/// <see cref="Mark"/> writes a marker file into the data directory. The marker contains the store's description. The
-/// next <see cref="DataDirectory.Acquire"/> moves the store's files into a new folder below <c>kept</c>. The marker is
-/// moved last, and gets the name <c>kept.json</c>. So an interrupted move continues at the next start, and a folder
-/// with <c>kept.json</c> is complete.
+/// The quarantined stores of a data directory, each in a folder of its own below <c>quarantine</c>. To quarantine a
+/// store, <see cref="Mark"/> writes a marker file into the data directory. The marker contains the store's description.
+/// The next <see cref="DataDirectory.Acquire"/> moves the store's files into a new folder below <c>quarantine</c>. The
+/// marker is moved last, and gets the name <c>quarantine.json</c>. So an interrupted move continues at the next start,
+/// and a folder with <c>quarantine.json</c> is complete.
 /// </summary>
 /// <param name="dataPath">The data directory.</param>
 public sealed class QuarantineFolders(string dataPath)
 {
     /// <summary>The name of the folder of all quarantined stores.</summary>
-    public const string FolderName = "kept";
+    public const string FolderName = "quarantine";
 
     /// <summary>The maximum number of quarantined stores. Each needs as much space as a store in use.</summary>
     public const int MaxStores = 4;
 
-    private const string MarkerPrefix = "diststore.keep-"; // followed by the name of the quarantined store
-    private const string DescriptionName = "kept.json";
+    private const string MarkerPrefix = "diststore.quarantine-"; // followed by the name of the quarantined store
+    private const string DescriptionName = "quarantine.json";
 
     // The name ends in .dbtmp, like RocksDB's temporary files. So DataDirectory deletes or moves a leftover file of
     // this name together with the store's files.
-    private const string TemporaryName = "diststore.keep.dbtmp";
+    private const string TemporaryName = "diststore.quarantine.dbtmp";
 
-    private readonly string _keptFolder = Path.Combine(dataPath, FolderName);
+    private readonly string _quarantineFolder = Path.Combine(dataPath, FolderName);
 
     /// <summary>The folder in which a repaired or restored store is written.</summary>
     public string RepairedPath => PathOf("repaired");
@@ -37,13 +37,13 @@ public sealed class QuarantineFolders(string dataPath)
     {
         get
         {
-            if (!Directory.Exists(_keptFolder))
+            if (!Directory.Exists(_quarantineFolder))
             {
                 return [];
             }
 
             IEnumerable<string> complete = Directory
-                .EnumerateDirectories(_keptFolder)
+                .EnumerateDirectories(_quarantineFolder)
                 .Where(static folder => File.Exists(Path.Combine(folder, DescriptionName)));
             return [.. complete.Select(static folder => Path.GetFileName(folder)).Order(StringComparer.Ordinal)];
         }
@@ -53,7 +53,7 @@ public sealed class QuarantineFolders(string dataPath)
     public bool IsMarked => FindMarker() is not null;
 
     /// <summary>Returns the folder of a quarantined store.</summary>
-    public string PathOf(string name) => Path.Combine(_keptFolder, name);
+    public string PathOf(string name) => Path.Combine(_quarantineFolder, name);
 
     /// <summary>Returns the space that a quarantined store occupies, in bytes.</summary>
     public long SizeOf(string name)
@@ -144,7 +144,7 @@ public sealed class QuarantineFolders(string dataPath)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
-                $"the store in {dataPath} has to be quarantined, but {_keptFolder} has {MaxStores} stores already; "
+                $"the store in {dataPath} must be quarantined, but {_quarantineFolder} has {MaxStores} stores already; "
                     + "save what you need of them, and remove one"
             );
         }

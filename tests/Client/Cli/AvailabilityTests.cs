@@ -35,7 +35,14 @@ public sealed class AvailabilityTests
             WriteRefusal.ClustersDiffer,
             []
         ),
-        (Healthy with { View = Healthy.View! with { IsContested = true } }, WriteRefusal.HistoryContested, ["a", "b"]),
+        (
+            Healthy with
+            {
+                View = Healthy.View! with { IsSplitBrain = true },
+            },
+            WriteRefusal.SplitBrainDetected,
+            ["a", "b"]
+        ),
         (Healthy with { InSync = [], HasLiveMasterStore = false, Primary = null }, WriteRefusal.MastersMissing, []),
         (Healthy with { InSync = [], Primary = null, AwaitedMaster = "b" }, WriteRefusal.ViewLost, []),
         (

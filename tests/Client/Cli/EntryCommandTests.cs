@@ -110,7 +110,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_wrong_token_is_5_a_missing_file_6_and_no_node_3()
+    public async Task A_wrong_access_token_is_5_a_missing_file_6_and_no_node_3()
     {
         await using TestServer guarded = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
         using var folder = new TempDirectory();

@@ -43,7 +43,11 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [InlineData("diststore status", 2, "There is no command or option 'status'")]
     [InlineData("echo '{}' | diststore import", 2, "line 1: key is missing")]
     [InlineData("diststore get k --url http://127.0.0.1:1 --timeout 0.3", 3, "")]
-    [InlineData("DISTSTORE_TOKEN_FILE=wrong diststore get k", 5, "diststore: the cluster requires a valid token")]
+    [InlineData(
+        "DISTSTORE_TOKEN_FILE=wrong diststore get k",
+        5,
+        "diststore: the cluster requires a valid access token"
+    )]
     [InlineData("diststore put k --file nowhere", 6, "nowhere")]
     [InlineData("diststore keys >/dev/full", 6, "No space left on device")]
     [InlineData("diststore get 001$(printf 'k%.0s' {1..900}) >/dev/full", 6, "No space left on device")]

@@ -10,7 +10,7 @@ internal static class FakeCluster
 {
     public static readonly DateTimeOffset Since = new(2026, 1, 2, 3, 4, 5, TimeSpan.Zero);
 
-    /// <summary>Two masters in sync and a node with copies.</summary>
+    /// <summary>Two masters in sync and a cache node.</summary>
     public static ClusterStatus Healthy() =>
         Of(
             "a",
@@ -19,7 +19,7 @@ internal static class FakeCluster
             missing: [],
             Live("a", NodeRole.Primary, 2, 2),
             Live("b", NodeRole.Secondary, 2, 2),
-            Live("c", NodeRole.Copies, 0, 2)
+            Live("c", NodeRole.Cache, 0, 2)
         );
 
     public static ClusterStatus Of(
@@ -67,9 +67,9 @@ internal static class FakeCluster
 
     /// <summary>A new cluster without masters.</summary>
     public static NodeStatus New(string name) =>
-        new(name, NodeRole.Copies, true, 0, default, default, 0, $"http://{name}", "0.3.0");
+        new(name, NodeRole.Cache, true, 0, default, default, 0, $"http://{name}", "0.3.0");
 
-    public static NodeStatus Silent(string name) => new(name, NodeRole.Copies, false, 0, default, default, 0);
+    public static NodeStatus Silent(string name) => new(name, NodeRole.Cache, false, 0, default, default, 0);
 
     private static Availability Seen(MasterView view, string[] missing) => Availability.Of(Observed(view, missing));
 

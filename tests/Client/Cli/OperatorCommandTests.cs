@@ -26,7 +26,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
                 missing: ["c"],
                 Live("a", NodeRole.Primary, 200, 1_500),
                 Live("b", NodeRole.Learner, 91, 1_000),
-                Live("d", NodeRole.Copies, 7, 1_499),
+                Live("d", NodeRole.Cache, 7, 1_499),
                 Silent("e")
             );
 
@@ -34,8 +34,8 @@ public sealed class OperatorCommandTests : IAsyncLifetime
             """
             a	primary	up	0	200	4-1500	0.3.0	http://a	
             b	learner	syncing	500	91	4-1000	0.3.0	http://b	
-            d	copies	up		7		0.3.0	http://d	
-            e	copies	silent						
+            d	cache	up		7		0.3.0	http://d	
+            e	cache	silent						
             c	none	missing						2026-01-02T03:04:05.000Z
 
             """,
@@ -278,7 +278,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_place_is_kept_for_a_while()
+    public async Task Maintenance_starts_and_ends_a_restart_grace()
     {
         _server.Store.Status = Healthy;
         Assert.Equal(
@@ -314,7 +314,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     public async Task A_forced_election_requires_the_name()
     {
         _server.Store.Status = () =>
-            Of("a", "b", true, ["a"], Live("b", NodeRole.Secondary, 9, 90), Live("c", NodeRole.Copies, 1_000, 88));
+            Of("a", "b", true, ["a"], Live("b", NodeRole.Secondary, 9, 90), Live("c", NodeRole.Cache, 1_000, 88));
         _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Refused, "b", "acknowledged writes may be lost");
 
         CliRun refused = await new Surroundings { Typed = "y" }.RunAsync(_server, "force-election", "b");
@@ -344,7 +344,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Equal(5, (await new Surroundings { Typed = "b" }.RunAsync(_server, "force-election", "b")).Code);
         _server.Store.RoleAnswer = null;
         CliRun done = await CliRun.OfAsync(_server, "force-election", "b", "--accept-data-loss");
-        Assert.Equal((0, "b begins a new history with its data: a is the primary, b the secondary.\n"), Said(done));
+        Assert.Equal((0, "b begins a new timeline with its data: a is the primary, b the secondary.\n"), Said(done));
         Assert.Equal("force b True", _server.Store.RoleWishes[^1]);
     }
 

@@ -36,7 +36,7 @@ public sealed class WriteCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_touch_changes_when_a_key_ends()
+    public async Task A_touch_changes_when_a_key_expires()
     {
         await CliRun.OfAsync(_server, "put", "k", "v");
         await SaysAsync(0, "1-3\n", "touch", "k", "--ttl", "1m");

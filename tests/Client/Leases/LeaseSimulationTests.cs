@@ -17,7 +17,7 @@ public sealed class LeaseSimulationTests
     private static readonly TimeSpan Duration = TimeSpan.FromMinutes(2);
 
     [Fact]
-    public void Two_processes_never_hold_a_lease_and_tokens_rise()
+    public void Two_processes_never_hold_a_lease_and_fencing_tokens_rise()
     {
         int begun = 0,
             lost = 0;
@@ -115,7 +115,7 @@ public sealed class LeaseSimulationTests
                 outcome.Begun++;
                 if (lease.IsHeld && lease.FencingToken <= outcome.Highest)
                 {
-                    outcome.Violation ??= $"The token {lease.FencingToken} follows {outcome.Highest}.";
+                    outcome.Violation ??= $"The fencing token {lease.FencingToken} follows {outcome.Highest}.";
                 }
 
                 outcome.Highest = lease.FencingToken > outcome.Highest ? lease.FencingToken : outcome.Highest;

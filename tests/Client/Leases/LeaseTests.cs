@@ -6,7 +6,7 @@ namespace Diststore.Client.Tests.Leases;
 public sealed class LeaseTests
 {
     [Fact]
-    public void Tokens_are_ordered_by_epoch_then_sequence_also_as_text()
+    public void Fencing_tokens_are_ordered_by_epoch_then_sequence_also_as_text()
     {
         FencingToken[] rising =
         [
@@ -85,7 +85,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public async Task Waiting_ends_if_the_token_is_refused_or_the_caller_cancels()
+    public async Task Waiting_ends_if_the_access_token_is_refused_or_the_caller_cancels()
     {
         using DiststoreClient refused = new Script().NoConnection().Refuses(401, "unauthorized").Client();
         await Assert.ThrowsAsync<DiststoreRequestException>(() =>

@@ -20,7 +20,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     // Latest change of each key, including tombstones.
     private readonly ConcurrentDictionary<string, Entry> _changes = new();
     private readonly ConcurrentDictionary<Guid, Queue<byte[]>> _backups = new(); // remaining parts
-    private readonly Dictionary<string, Entry> _memories = []; // idempotency records; guarded by its own lock
+    private readonly Dictionary<string, Entry> _idempotencyRecords = []; // guarded by its own lock
     private volatile TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _sequence;
 
@@ -179,12 +179,13 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
 
         var pending = new WaitingWrite(transaction, Instruments);
-        lock (_memories)
+        lock (_idempotencyRecords)
         {
             var newest = new Dictionary<string, KeyState>(StringComparer.Ordinal);
             foreach (string key in pending.Keys)
             {
-                newest[key] = (Replicated.GetValueOrDefault(key) ?? _memories.GetValueOrDefault(key)) is { } entry
+                newest[key] = (Replicated.GetValueOrDefault(key) ?? _idempotencyRecords.GetValueOrDefault(key))
+                    is { } entry
                     ? KeyState.Of(entry)
                     : default;
             }
@@ -233,9 +234,9 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     private void Take(Entry entry)
     {
         _sequence = entry.Version.Sequence;
-        if (InternalKeys.IsInternal(entry.Key))
+        if (SystemKeys.IsSystem(entry.Key))
         {
-            _memories[entry.Key] = entry;
+            _idempotencyRecords[entry.Key] = entry;
             return;
         }
 
@@ -313,7 +314,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                 Name,
                 Through: through,
                 ReadAt: through,
-                Heads: query.Filter.OmitsValues ? [.. shown.Select(EntryHead.Of)] : null
+                Headers: query.Filter.OmitsValues ? [.. shown.Select(EntryHeader.Of)] : null
             );
         }
 

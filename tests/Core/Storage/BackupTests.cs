@@ -52,7 +52,7 @@ public sealed class BackupTests : IDisposable
             (await restored.ReadChangesAsync(0, int.MaxValue)).Entries
         );
         Assert.NotEqual(store.Id, restored.Id);
-        Assert.NotEqual(state.History, restored.State.History);
+        Assert.NotEqual(state.Timeline, restored.State.Timeline);
         Assert.DoesNotContain(restored.State.ClusterIdentity, new[] { Guid.Empty, state.ClusterIdentity });
         Assert.InRange(
             restored.State.HighestEpoch,
@@ -66,7 +66,7 @@ public sealed class BackupTests : IDisposable
                 LocalEntries = 0,
                 LocalBytes = 0,
                 Epochs = restored.State.Epochs,
-                History = restored.State.History,
+                Timeline = restored.State.Timeline,
                 HighestEpoch = restored.State.HighestEpoch,
                 ClusterIdentity = restored.State.ClusterIdentity,
             },
@@ -96,21 +96,21 @@ public sealed class BackupTests : IDisposable
         file.Position = 0;
         RocksStore.Restore(file, _other.Options);
         await using RocksStore restored = _other.Open();
-        Assert.Equal([EntryHead.Of(batch.Entries[0])], await restored.ReadExpiredAsync(at, 10));
+        Assert.Equal([EntryHeader.Of(batch.Entries[0])], await restored.ReadExpiredAsync(at, 10));
         Assert.Empty(await restored.ReadExpiredAsync(at.AddTicks(-1), 10));
         Assert.Equal(4, restored.State.LiveBytes);
         Assert.Equal((2, 1), (restored.State.KeyCounts.KeysOf(0), restored.State.KeyCounts.ExpiringOf(0)));
     }
 
     [Fact]
-    public async Task Pages_due_rows_and_scripts_are_restored_with_their_counts()
+    public async Task Pages_deferred_tasks_and_scripts_are_restored_with_their_counts()
     {
         using var file = new MemoryStream();
         await using RocksStore store = _folder.Open();
         await store.WriteAsync(
-            (InternalKeys.PagesOf("1") + "0/0", new string('p', 4000)),
-            (InternalKeys.OfTask(TaskKind.DropTree, "2"), ""),
-            (InternalKeys.ScriptPrefix + "a", "return 1"),
+            (SystemKeys.PagesOf("1") + "0/0", new string('p', 4000)),
+            (SystemKeys.OfTask(TaskKind.DropTree, "2"), ""),
+            (SystemKeys.ScriptPrefix + "a", "return 1"),
             ("list", "")
         );
         await store.BackupAsync(file);
@@ -132,12 +132,12 @@ public sealed class BackupTests : IDisposable
         [
             .. Enumerable
                 .Range(0, 4)
-                .Select(static i => InternalKeys.IdempotencyRecord(Enumerable.Repeat((byte)i, 32).ToArray())),
+                .Select(static i => SystemKeys.IdempotencyRecord(Enumerable.Repeat((byte)i, 32).ToArray())),
         ];
         await store.WriteAsync((keys[0], "0"), (keys[1], "1"), ("a", "2"));
-        await store.WriteAsync((InternalKeys.IdempotencyExpiredThrough, "1"));
+        await store.WriteAsync((SystemKeys.IdempotencyExpiredThrough, "1"));
         await store.PurgeIdempotencyRecordsAsync();
-        await store.WriteAsync((keys[2], "3"), (InternalKeys.IdempotencyExpiredThrough, "2"));
+        await store.WriteAsync((keys[2], "3"), (SystemKeys.IdempotencyExpiredThrough, "2"));
         await store.BackupAsync(file);
 
         file.Position = 0;
@@ -213,9 +213,9 @@ public sealed class BackupTests : IDisposable
             Assert.Equal((10L, null), (restored.State.Entries, (await restored.ReadAsync("old")).Text()));
 
             // As at the start of a node. Then nothing is left of the old store.
-            using var kept = new Quarantine(_other.Options);
-            Assert.Equal(1, kept.CopyLocalEntries(restored));
-            Assert.Empty(kept.All);
+            using var quarantine = new Quarantine(_other.Options);
+            Assert.Equal(1, quarantine.CopyLocalEntries(restored));
+            Assert.Empty(quarantine.All);
         }
     }
 

@@ -24,7 +24,7 @@ public sealed class LogHoleTests : IDisposable
     [Fact]
     public async Task The_second_newest_log_ends_at_an_earlier_record()
     {
-        const int Block = 32 << 10; // of the engine's log
+        const int Block = 32 << 10; // of RocksDB's log
         string log = await FillAsync();
         using (FileStream file = File.OpenWrite(log))
         {

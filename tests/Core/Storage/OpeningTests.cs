@@ -79,7 +79,7 @@ public sealed class OpeningTests : IDisposable
         Refused(StoreOpenProblem.Corrupt, "is damaged");
     }
 
-    /// <summary>Its records are whole, but the engine would delete the tables that it does not name.</summary>
+    /// <summary>Its records are whole, but RocksDB would delete the tables that it does not name.</summary>
     [Fact]
     public async Task A_manifest_without_its_last_records_is_rejected()
     {
@@ -276,7 +276,7 @@ public sealed class OpeningTests : IDisposable
     public void An_unusable_path_that_contains_lock_is_not_reported_as_in_use()
     {
         RocksStoreOptions options = _folder.Options with { Path = Path.Combine(_folder.Path, "lock", "data") };
-        Directory.CreateDirectory(Path.Combine(options.Path, "LOCK")); // the engine needs a file here
+        Directory.CreateDirectory(Path.Combine(options.Path, "LOCK")); // RocksDB needs a file here
         StoreOpenException refusal = Assert.Throws<StoreOpenException>(() => RocksStore.Open(options));
         Assert.Equal(StoreOpenProblem.Unusable, refusal.Problem);
         Assert.DoesNotContain("in use", refusal.Message, StringComparison.Ordinal);

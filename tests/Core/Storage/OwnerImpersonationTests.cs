@@ -6,7 +6,7 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Storage;
 
-/// <summary>Data directorys of other users, who may have planted links for root.</summary>
+/// <summary>Data directories of other users, who may have planted links for root.</summary>
 [UnsupportedOSPlatform("windows")]
 public sealed class OwnerImpersonationTests : IDisposable
 {
@@ -84,7 +84,7 @@ public sealed class OwnerImpersonationTests : IDisposable
         File.SetUnixFileMode(_folder.Path, File.GetUnixFileMode(_folder.Path) | UnixFileMode.OtherExecute);
         await RunAsync("chown", "--recursive", User, Data);
 
-        // Only root can read the backup. Needs a separate process, because the engine's threads keep their permissions.
+        // Only root can read the backup. Needs a separate process, because RocksDB's threads keep their permissions.
         File.SetUnixFileMode(file, UnixFileMode.UserRead);
         await RunAsync("dotnet", typeof(OwnerImpersonationTests).Assembly.Location, "restore", Data, file);
         string owners = await RunAsync("find", Data, "-printf", "%U:%G\\n");

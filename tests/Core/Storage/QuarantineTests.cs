@@ -10,7 +10,7 @@ public sealed class QuarantineTests : IDisposable
 {
     private readonly TestFolder _folder = new();
 
-    private Quarantine Kept => new(_folder.Options);
+    private Quarantine Quarantined => new(_folder.Options);
 
     public void Dispose() => _folder.Dispose();
 
@@ -23,16 +23,21 @@ public sealed class QuarantineTests : IDisposable
         {
             Assert.NotEqual(id, empty.Id);
             Assert.Equal(0, empty.State.Entries);
-            QuarantinedStore kept = Assert.Single(empty.Quarantine.All);
+            QuarantinedStore quarantined = Assert.Single(empty.Quarantine.All);
             Assert.Equal(
                 (QuarantineReason.LostWrites, "a reason", id, state.Applied, 1L),
-                (kept.Reason, kept.Text, kept.StoreId, kept.Applied, kept.Keys)
+                (quarantined.Reason, quarantined.Text, quarantined.StoreId, quarantined.Applied, quarantined.Keys)
             );
-            Assert.True(kept.Bytes > 0);
+            Assert.True(quarantined.Bytes > 0);
             Assert.False(empty.IsMarkedForQuarantine);
         }
 
-        await using RocksStore old = RocksStore.Open(_folder.Options with { Path = Kept.PathOf(Kept.All[0]) });
+        await using RocksStore old = RocksStore.Open(
+            _folder.Options with
+            {
+                Path = Quarantined.PathOf(Quarantined.All[0]),
+            }
+        );
         Assert.Equal((id, "1"), (old.Id, (await old.ReadAsync("a")).Text()));
     }
 
@@ -40,16 +45,18 @@ public sealed class QuarantineTests : IDisposable
     public async Task An_interrupted_move_continues()
     {
         (Guid id, _) = await MarkAsync("a");
-        string marker = Path.GetFileName(Directory.EnumerateFiles(_folder.Options.Path, "diststore.keep-*").Single());
+        string marker = Path.GetFileName(
+            Directory.EnumerateFiles(_folder.Options.Path, "diststore.quarantine-*").Single()
+        );
         string target = Directory
-            .CreateDirectory(Path.Combine(_folder.Options.Path, "kept", marker["diststore.keep-".Length..]))
+            .CreateDirectory(Path.Combine(_folder.Options.Path, "quarantine", marker["diststore.quarantine-".Length..]))
             .FullName;
         File.Move(Path.Combine(_folder.Options.Path, "CURRENT"), Path.Combine(target, "CURRENT"));
-        Assert.Empty(Kept.All);
+        Assert.Empty(Quarantined.All);
 
         await using RocksStore empty = _folder.Open();
-        Assert.Equal(id, Assert.Single(Kept.All).StoreId);
-        Assert.Empty(Directory.EnumerateFiles(_folder.Options.Path, "diststore.keep*"));
+        Assert.Equal(id, Assert.Single(Quarantined.All).StoreId);
+        Assert.Empty(Directory.EnumerateFiles(_folder.Options.Path, "diststore.quarantine*"));
         await using RocksStore old = RocksStore.Open(_folder.Options with { Path = target });
         Assert.Equal(id, old.Id);
     }
@@ -66,11 +73,11 @@ public sealed class QuarantineTests : IDisposable
         Assert.Equal(StoreOpenProblem.Unusable, refusal.Problem);
         Assert.Contains("has 4 stores already", refusal.Message, StringComparison.Ordinal);
 
-        File.WriteAllText(Path.Combine(Kept.PathOf(Kept.All[0]), "kept.json"), "?");
-        Assert.Contains("cannot be read", Kept.All[0].Text, StringComparison.Ordinal);
-        Kept.DeleteNow(Kept.All[0]);
+        File.WriteAllText(Path.Combine(Quarantined.PathOf(Quarantined.All[0]), "quarantine.json"), "?");
+        Assert.Contains("cannot be read", Quarantined.All[0].Text, StringComparison.Ordinal);
+        Quarantined.DeleteNow(Quarantined.All[0]);
         await using RocksStore empty = _folder.Open();
-        Assert.Equal(4, Kept.All.Count);
+        Assert.Equal(4, Quarantined.All.Count);
         Assert.Equal(0, empty.State.Entries);
     }
 
@@ -88,10 +95,10 @@ public sealed class QuarantineTests : IDisposable
         }
 
         await using RocksStore empty = _folder.Open();
-        Assert.Equal(600, Kept.CopyLocalEntries(empty));
+        Assert.Equal(600, Quarantined.CopyLocalEntries(empty));
         Assert.Equal((600L, 100), (empty.State.LocalEntries, (await empty.ReadLocalOnlyAsync("599"))!.Value!.Length));
-        Assert.Equal(0, Kept.CopyLocalEntries(empty));
-        Assert.Single(Kept.All);
+        Assert.Equal(0, Quarantined.CopyLocalEntries(empty));
+        Assert.Single(Quarantined.All);
     }
 
     [Fact]
@@ -109,18 +116,18 @@ public sealed class QuarantineTests : IDisposable
         }
 
         await using RocksStore empty = _folder.Open();
-        Assert.Equal(1, Kept.CopyLocalEntries(empty));
+        Assert.Equal(1, Quarantined.CopyLocalEntries(empty));
     }
 
     [Fact]
-    public async Task A_node_goes_on_if_it_cannot_delete_a_kept_store()
+    public async Task A_node_goes_on_if_it_cannot_delete_a_quarantined_store()
     {
         await MarkAsync("a");
         await using RocksStore store = _folder.Open();
-        QuarantinedStore kept = Assert.Single(Kept.All);
-        Directory.Delete(Kept.PathOf(kept), recursive: true); // by an operator at the same time
+        QuarantinedStore quarantined = Assert.Single(Quarantined.All);
+        Directory.Delete(Quarantined.PathOf(quarantined), recursive: true); // by an operator at the same time
 
-        store.Quarantine.Delete(kept);
+        store.Quarantine.Delete(quarantined);
     }
 
     [Fact]
@@ -135,25 +142,28 @@ public sealed class QuarantineTests : IDisposable
 
         File.WriteAllText(Path.Combine(_folder.Options.Path, "diststore.damaged"), "a reason");
         Assert.True(Assert.Throws<StoreOpenException>(_folder.Open).IsDamaged);
-        Kept.MarkDamagedForQuarantine("a reason");
+        Quarantined.MarkDamagedForQuarantine("a reason");
         await using (RocksStore empty = _folder.Open())
         {
             Assert.Equal(
                 (QuarantineReason.Damaged, id, 1L),
-                (Kept.All[0].Reason, Kept.All[0].StoreId, Kept.All[0].Keys)
+                (Quarantined.All[0].Reason, Quarantined.All[0].StoreId, Quarantined.All[0].Keys)
             );
         }
 
         File.Delete(Path.Combine(_folder.Options.Path, "CURRENT"));
-        Kept.MarkDamagedForQuarantine("another reason");
+        Quarantined.MarkDamagedForQuarantine("another reason");
         await using RocksStore next = _folder.Open();
-        Assert.Equal((2, Guid.Empty, true), (Kept.All.Count, Kept.All[1].StoreId, Kept.All[1].HasDamagedData));
+        Assert.Equal(
+            (2, Guid.Empty, true),
+            (Quarantined.All.Count, Quarantined.All[1].StoreId, Quarantined.All[1].HasDamagedData)
+        );
     }
 
     [Fact]
     public async Task A_missing_page_makes_a_repair_incomplete_and_is_named()
     {
-        string page = InternalKeys.PagesOf("1.a.1") + "0/1f";
+        string page = SystemKeys.PagesOf("1.a.1") + "0/1f";
         await using (RocksStore store = _folder.Open())
         {
             await store.WriteAsync(("a", "1"), (page, "elements"));
@@ -167,13 +177,13 @@ public sealed class QuarantineTests : IDisposable
         }
 
         await using RocksStore empty = _folder.Open();
-        QuarantinedStore damaged = Assert.Single(Kept.All);
+        QuarantinedStore damaged = Assert.Single(Quarantined.All);
         (RepairAttempt attempt, _) = await empty.Quarantine.RepairAsync(damaged, new NoNodes(), default);
 
         string[] named = ["\"(page 0/1f of the collection with tree=1.a.1)\""];
         Assert.Equal((false, 1), (attempt.IsComplete, attempt.Missing));
         Assert.Equal(named, attempt.FirstMissing);
-        Assert.Equal(named, File.ReadLines(Path.Combine(Kept.PathOf(damaged), RepairAttempt.MissingKeysFile)));
+        Assert.Equal(named, File.ReadLines(Path.Combine(Quarantined.PathOf(damaged), RepairAttempt.MissingKeysFile)));
     }
 
     private async Task<(Guid Id, StoreState State)> MarkAsync(string key)

@@ -120,15 +120,15 @@ public sealed class RepairTests : IDisposable
     }
 
     /// <summary>
-    /// Writes that follow a damaged one are still on the disk, although the engine skips the rest of a block.
+    /// Writes that follow a damaged one are still on the disk, although RocksDB skips the rest of a block.
     /// </summary>
     [Fact]
     public async Task Holes_in_the_same_block_of_both_logs()
     {
         await MakeMastersAsync(flush: false);
         long end = new FileInfo(LongestLogOf("a")).Length,
-            middle = (end - SmallWrites * 100) / EngineLog.BlockBytes;
-        Assert.Equal(middle, (end - 1) / EngineLog.BlockBytes);
+            middle = (end - SmallWrites * 100) / RocksDbWal.BlockBytes;
+        Assert.Equal(middle, (end - 1) / RocksDbWal.BlockBytes);
         OpeningTests.Flip(LongestLogOf("a"), end - (SmallWrites * 100));
         OpeningTests.Flip(LongestLogOf("b"), end - (SmallWrites * 50));
 
@@ -210,7 +210,7 @@ public sealed class RepairTests : IDisposable
             Pending = _before.Pending,
         };
 
-    // The other master is damaged, too. Therefore its versions are read like those of a kept store.
+    // The other master is damaged, too. Therefore its versions are read like those of a quarantined store.
     private async Task<RepairedStore> RepairAsync()
     {
         using DamagedStore other = DamagedStore.Open(PathOf("b"), 1 << 20);

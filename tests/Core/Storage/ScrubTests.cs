@@ -12,7 +12,7 @@ public sealed class ScrubTests : IDisposable
 {
     private const int Count = 10_000;
     private static readonly string Long = new('v', 2000);
-    private static readonly string Page = InternalKeys.PagesOf("1.1.1") + "0/0";
+    private static readonly string Page = SystemKeys.PagesOf("1.1.1") + "0/0";
 
     private readonly TestFolder _folder = new();
 

@@ -12,48 +12,51 @@ public abstract partial class StoreContract
     private static readonly string Large = new('L', 5000);
 
     [Fact]
-    public async Task Heads_are_those_of_the_entries_in_order_without_tombstones()
+    public async Task Headers_are_those_of_the_entries_in_order_without_tombstones()
     {
         await WriteAsync(Store, 1, Put("b", Large), Put("a", "1"), Put("c", "3"), Delete("c"), Put("d", Large));
 
-        HeadPage page = await Store.ScanHeadsAsync(new HeadScan("", null, 10, int.MaxValue));
+        HeaderPage page = await Store.ScanHeadersAsync(new HeaderScan("", null, 10, int.MaxValue));
 
         Assert.Equal(
             [("a", 1), ("b", 5000), ("d", 5000)],
-            page.Heads.Select(static head => (head.Key, head.ValueBytes))
+            page.Headers.Select(static header => (header.Key, header.ValueBytes))
         );
         Assert.Equal((null, Store.State.Applied), (page.Next, page.Applied));
-        Assert.All(page.Heads, head => Assert.False(head.IsTombstone));
+        Assert.All(page.Headers, header => Assert.False(header.IsTombstone));
         Assert.Equal(
             "b",
-            Assert.Single((await Store.ScanHeadsAsync(new HeadScan("b", null, 10, int.MaxValue))).Heads).Key
+            Assert.Single((await Store.ScanHeadersAsync(new HeaderScan("b", null, 10, int.MaxValue))).Headers).Key
         );
         Assert.Equal(
             "d",
-            Assert.Single((await Store.ScanHeadsAsync(new HeadScan("", "b", 10, int.MaxValue))).Heads).Key
+            Assert.Single((await Store.ScanHeadersAsync(new HeaderScan("", "b", 10, int.MaxValue))).Headers).Key
         );
     }
 
     [Fact]
-    public async Task A_page_of_heads_goes_on_from_the_last_key_that_was_scanned()
+    public async Task A_page_of_headers_goes_on_from_the_last_key_that_was_scanned()
     {
         await WriteAsync(Store, 1, Put("p/1", "1"), Put("p/2", "2"), Put("p/3", "3"), Put("q", "4"));
 
-        HeadPage first = await Store.ScanHeadsAsync(new HeadScan("p/", null, 2, int.MaxValue));
-        HeadPage second = await Store.ScanHeadsAsync(new HeadScan("p/", first.Next, 2, int.MaxValue));
+        HeaderPage first = await Store.ScanHeadersAsync(new HeaderScan("p/", null, 2, int.MaxValue));
+        HeaderPage second = await Store.ScanHeadersAsync(new HeaderScan("p/", first.Next, 2, int.MaxValue));
 
-        Assert.Equal(["p/1", "p/2"], first.Heads.Select(static head => head.Key));
+        Assert.Equal(["p/1", "p/2"], first.Headers.Select(static header => header.Key));
         Assert.Equal("p/2", first.Next);
-        Assert.Equal(("p/3", null), (Assert.Single(second.Heads).Key, second.Next));
-        Assert.Equal("p/1", Assert.Single((await Store.ScanHeadsAsync(new HeadScan("p/", null, 9, 1))).Heads).Key);
-        Assert.Null((await Store.ScanHeadsAsync(new HeadScan("p/", null, 3, int.MaxValue))).Next);
+        Assert.Equal(("p/3", null), (Assert.Single(second.Headers).Key, second.Next));
+        Assert.Equal(
+            "p/1",
+            Assert.Single((await Store.ScanHeadersAsync(new HeaderScan("p/", null, 9, 1))).Headers).Key
+        );
+        Assert.Null((await Store.ScanHeadersAsync(new HeaderScan("p/", null, 3, int.MaxValue))).Next);
     }
 
     [Fact]
     public async Task A_scan_of_a_snapshot_has_rewritten_keys_but_no_added_ones()
     {
         await WriteAsync(Store, 1, Put("p/1", "1"), Put("p/3", "3"), Put("p/5", "5"), Put("q", "4"));
-        var scan = new HeadScan("p/", null, 1, int.MaxValue) { Snapshot = Guid.NewGuid() };
+        var scan = new HeaderScan("p/", null, 1, int.MaxValue) { Snapshot = Guid.NewGuid() };
         Assert.Equal("p/1", await NextKeyAsync(scan, after: null));
 
         await WriteAsync(Store, 1, Put("p/2", "new"), Put("p/3", "again"), Put("p/4", "new"));
@@ -73,7 +76,7 @@ public abstract partial class StoreContract
     public async Task A_store_keeps_few_snapshots_for_a_limited_time(int others, int seconds, string expected)
     {
         await WriteAsync(Store, 1, Put("p/1", "1"), Put("p/3", "3"));
-        var scan = new HeadScan("p/", null, 1, int.MaxValue) { Snapshot = Guid.NewGuid() };
+        var scan = new HeaderScan("p/", null, 1, int.MaxValue) { Snapshot = Guid.NewGuid() };
         await NextKeyAsync(scan, after: null);
         await WriteAsync(Store, 1, Put("p/2", "new"));
 
@@ -92,29 +95,29 @@ public abstract partial class StoreContract
     {
         await ApplyAsync(Mortal("p/a", 1), Local("p/b", "1"));
 
-        HeadPage page = await Store.ScanHeadsAsync(
-            new HeadScan("p/", null, 1, int.MaxValue, NotExpiredAt: Noon.AddSeconds(1))
+        HeaderPage page = await Store.ScanHeadersAsync(
+            new HeaderScan("p/", null, 1, int.MaxValue, NotExpiredAt: Noon.AddSeconds(1))
         );
 
-        Assert.Equal("p/b", Assert.Single(page.Heads).Key);
+        Assert.Equal("p/b", Assert.Single(page.Headers).Key);
         Assert.Equal(
             "p/a",
-            Assert.Single((await Store.ScanHeadsAsync(new HeadScan("p/", null, 1, int.MaxValue, Noon))).Heads).Key
+            Assert.Single((await Store.ScanHeadersAsync(new HeaderScan("p/", null, 1, int.MaxValue, Noon))).Headers).Key
         );
     }
 
     [Fact]
     public async Task A_scan_reads_a_bounded_number_of_tombstones_and_returns_a_cursor()
     {
-        await FillAsync(HeadScan.MaxRows + 10, tombstones: true);
+        await FillAsync(HeaderScan.MaxRows + 10, tombstones: true);
         await WriteAsync(Store, 1, Put("z", "1"));
 
-        HeadPage first = await Store.ScanHeadsAsync(new HeadScan("", null, 10, int.MaxValue));
-        HeadPage second = await Store.ScanHeadsAsync(new HeadScan("", first.Next, 10, int.MaxValue));
+        HeaderPage first = await Store.ScanHeadersAsync(new HeaderScan("", null, 10, int.MaxValue));
+        HeaderPage second = await Store.ScanHeadersAsync(new HeaderScan("", first.Next, 10, int.MaxValue));
 
-        Assert.Empty(first.Heads);
-        Assert.Equal(Numbered(HeadScan.MaxRows - 1), first.Next);
-        Assert.Equal(("z", null), (Assert.Single(second.Heads).Key, second.Next));
+        Assert.Empty(first.Headers);
+        Assert.Equal(Numbered(HeaderScan.MaxRows - 1), first.Next);
+        Assert.Equal(("z", null), (Assert.Single(second.Headers).Key, second.Next));
     }
 
     [Theory]
@@ -138,17 +141,17 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task Heads_of_many_keys_say_all_but_the_value()
+    public async Task Headers_of_many_keys_say_all_but_the_value()
     {
         Batch batch = await WriteAsync(Store, 1, Put("a", "1"), Put("b", Large), Put("c", "1"), Delete("c"));
         string[] keys = [.. Enumerable.Range(0, 500).Select(static i => $"none-{i}"), "c", "b", "a"];
 
-        IReadOnlyList<EntryHead?> heads = await Store.ReadHeadsAsync(keys);
+        IReadOnlyList<EntryHeader?> headers = await Store.ReadHeadersAsync(keys);
 
-        Assert.All(heads.Take(500), Assert.Null);
+        Assert.All(headers.Take(500), Assert.Null);
         Assert.Equal(
-            [EntryHead.Of(batch.Entries[3]), EntryHead.Of(batch.Entries[1]), EntryHead.Of(batch.Entries[0])],
-            heads.Skip(500)
+            [EntryHeader.Of(batch.Entries[3]), EntryHeader.Of(batch.Entries[1]), EntryHeader.Of(batch.Entries[0])],
+            headers.Skip(500)
         );
     }
 
@@ -204,7 +207,7 @@ public abstract partial class StoreContract
     public async Task Keys_that_a_page_lacks_are_removed_in_steps()
     {
         await FillAsync(Many, tombstones: false);
-        await Store.StartSyncAsync(1, SyncKind.Full, OtherHistory);
+        await Store.StartSyncAsync(1, SyncKind.Full, OtherTimeline);
         KeyPage page = Page(9, more: false, Applied(Numbered(7), 5), Applied("new", 6));
 
         int steps = 1;
@@ -225,11 +228,11 @@ public abstract partial class StoreContract
     public async Task A_partly_written_page_is_refused_under_a_higher_epoch()
     {
         await FillAsync(Many, tombstones: false);
-        await Store.StartSyncAsync(1, SyncKind.Full, OtherHistory);
+        await Store.StartSyncAsync(1, SyncKind.Full, OtherTimeline);
         KeyPage page = Page(9, more: false);
         Assert.Equal(PageOutcome.Partial, await Store.WritePageAsync(1, null, page));
 
-        await Store.AdoptAsync(View(5, OtherHistory), asPrimary: false);
+        await Store.AdoptAsync(View(5, OtherTimeline), asPrimary: false);
 
         Assert.Equal(PageOutcome.Refused, await Store.WritePageAsync(1, null, page));
         Assert.Equal(PageOutcome.Partial, await Store.WritePageAsync(5, null, page));
@@ -265,6 +268,6 @@ public abstract partial class StoreContract
         }
     }
 
-    private async Task<string> NextKeyAsync(HeadScan scan, string? after) =>
-        Assert.Single((await Store.ScanHeadsAsync(scan with { After = after })).Heads).Key;
+    private async Task<string> NextKeyAsync(HeaderScan scan, string? after) =>
+        Assert.Single((await Store.ScanHeadersAsync(scan with { After = after })).Headers).Key;
 }

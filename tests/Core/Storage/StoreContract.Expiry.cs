@@ -23,7 +23,7 @@ public abstract partial class StoreContract
             Mortal("later", 41)
         );
 
-        IReadOnlyList<EntryHead> expired = await Store.ReadExpiredAsync(Noon.AddSeconds(40), 100);
+        IReadOnlyList<EntryHeader> expired = await Store.ReadExpiredAsync(Noon.AddSeconds(40), 100);
 
         Assert.Equal(["d", "a", "b", "c"], expired.Select(static entry => entry.Key));
         Assert.Equal(
@@ -50,7 +50,7 @@ public abstract partial class StoreContract
         await Store.ApplyAsync(batch.Last);
 
         Assert.Equal(
-            EntryHead.Of(batch.Entries[0]),
+            EntryHeader.Of(batch.Entries[0]),
             Assert.Single(await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100))
         );
     }
@@ -89,11 +89,11 @@ public abstract partial class StoreContract
     public async Task Pages_of_a_sync_bring_and_take_times_and_bytes()
     {
         await ApplyAsync(Mortal("a", 1), Mortal("b", 2), Local("z", "123"));
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         Entry kept = Applied("a", 5) with { ExpiresAt = Noon.AddSeconds(7) };
         await Store.WritePageAsync(1, null, Page(5, more: false, kept));
 
-        Assert.Equal([EntryHead.Of(kept)], await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100));
+        Assert.Equal([EntryHeader.Of(kept)], await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100));
         Assert.Equal(1 + 1, Store.State.LiveBytes);
 
         Entry changed = Applied("a", 6) with { ExpiresAt = Noon.AddSeconds(3) };
@@ -102,7 +102,7 @@ public abstract partial class StoreContract
         Store = await ReopenTrackedAsync(Store);
 
         Assert.Equal(
-            [EntryHead.Of(changed), EntryHead.Of(other)],
+            [EntryHeader.Of(changed), EntryHeader.Of(other)],
             await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)
         );
         Assert.Equal(4, Store.State.LiveBytes);
@@ -209,7 +209,7 @@ public abstract partial class StoreContract
 
     private static long DigestOf(IEnumerable<Entry> entries) =>
         entries
-            .Where(static entry => !entry.IsTombstone && InternalKeys.IsInDigest(entry.Key))
+            .Where(static entry => !entry.IsTombstone && SystemKeys.IsInDigest(entry.Key))
             .Aggregate(0L, static (sum, entry) =>
                 unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry))
             );

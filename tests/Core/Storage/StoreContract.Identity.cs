@@ -12,7 +12,7 @@ public abstract partial class StoreContract
     [Fact]
     public async Task A_store_takes_the_identity_of_the_cluster_with_the_view_and_keeps_it()
     {
-        var view = new MasterView(3, History, A, B, OtherInSync: true, ClusterIdentity: Cluster);
+        var view = new MasterView(3, Timeline, A, B, OtherInSync: true, ClusterIdentity: Cluster);
         await Store.AdoptAsync(view, asPrimary: false);
         Assert.Equal(Cluster, Store.State.ClusterIdentity);
 
@@ -25,7 +25,7 @@ public abstract partial class StoreContract
     {
         await Store.PutLocalOnlyAsync(new Entry("here", [1, 2], null, LogPosition.Zero));
         await Store.AdoptAsync(
-            new MasterView(7, History, A, null, OtherInSync: false, ClusterIdentity: Cluster),
+            new MasterView(7, Timeline, A, null, OtherInSync: false, ClusterIdentity: Cluster),
             asPrimary: false
         );
         await Store.ForgetViewAsync(epoch: 6, Guid.Empty); // a higher one was seen
@@ -41,7 +41,7 @@ public abstract partial class StoreContract
     {
         await WriteAsync(Store, 1, Put("a", "1"));
         await Store.AdoptAsync(
-            new MasterView(7, History, A, B, OtherInSync: true, ClusterIdentity: OtherHistory),
+            new MasterView(7, Timeline, A, B, OtherInSync: true, ClusterIdentity: OtherTimeline),
             asPrimary: true
         );
         await Store.ForgetViewAsync(epoch: 7, Cluster);

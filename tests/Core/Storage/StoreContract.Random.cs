@@ -91,7 +91,7 @@ public abstract partial class StoreContract
                     }
 
                     long epoch = to.State.HighestEpoch;
-                    Assert.True(await to.StartSyncAsync(epoch, SyncKind.Full, History));
+                    Assert.True(await to.StartSyncAsync(epoch, SyncKind.Full, Timeline));
                     var live = new Queue<(Do What, int Number, (int, int)[] Writes)>(steps);
                     async Task GoOnAsync(int count)
                     {
@@ -158,7 +158,7 @@ public abstract partial class StoreContract
     {
         if (to.State.Applied.Sequence < from.State.CompactedThrough)
         {
-            await to.StartSyncAsync(epoch, SyncKind.Full, OtherHistory);
+            await to.StartSyncAsync(epoch, SyncKind.Full, OtherTimeline);
             await to.WritePageAsync(epoch, null, await from.ScanAsync(All));
         }
 
@@ -252,10 +252,10 @@ public abstract partial class StoreContract
         Assert.Equal(DigestOf(model.Content.Values), state.Digest);
         Assert.Equal(new ScrubResult(state.Applied, null), await ScrubAsync(store));
         DateTimeOffset now = model.Content.Values.Max(static entry => entry.ExpiresAt)?.AddSeconds(-1) ?? default;
-        IReadOnlyList<EntryHead> expired = await store.ReadExpiredAsync(now, int.MaxValue);
+        IReadOnlyList<EntryHeader> expired = await store.ReadExpiredAsync(now, int.MaxValue);
         Assert.Equal(expired.OrderBy(static entry => entry.ExpiresAt), expired);
         Assert.Equal(
-            model.Content.Values.Where(entry => entry.HasExpired(now)).Select(EntryHead.Of).OrderBy(ByVersion),
+            model.Content.Values.Where(entry => entry.HasExpired(now)).Select(EntryHeader.Of).OrderBy(ByVersion),
             expired.OrderBy(ByVersion)
         );
         foreach (string key in Enumerable.Range(0, Keys).Select(Model.Key))
@@ -304,7 +304,7 @@ public abstract partial class StoreContract
 
     private static LogPosition ByVersion(Entry entry) => entry.Version;
 
-    private static LogPosition ByVersion(EntryHead head) => head.Version;
+    private static LogPosition ByVersion(EntryHeader header) => header.Version;
 
     private static ImmutableArray<Entry> Shift(ImmutableArray<Entry> entries) =>
         [

@@ -10,8 +10,16 @@ public abstract partial class StoreContract
     [Fact]
     public async Task Short_lived_records_are_counted_and_purged_apart()
     {
-        await WriteAsync(Store, 1, Memory(1), ShortMemory(1), ShortMemory(2), Put("a", "1"), ShortMemory(3));
-        await WriteAsync(Store, 1, ShortMemory(1), Put(InternalKeys.ShortIdempotencyExpiredThrough, "4"));
+        await WriteAsync(
+            Store,
+            1,
+            PutRecord(1),
+            PutShortRecord(1),
+            PutShortRecord(2),
+            Put("a", "1"),
+            PutShortRecord(3)
+        );
+        await WriteAsync(Store, 1, PutShortRecord(1), Put(SystemKeys.ShortIdempotencyExpiredThrough, "4"));
         Store = await ReopenTrackedAsync(Store);
         int bytes = ShortKey(1).Length + "remembered".Length;
         Assert.Equal((1L, 3L, 3L * bytes, 1L), CountsOf(Store));
@@ -25,9 +33,9 @@ public abstract partial class StoreContract
         Assert.Equal((0L, 4L), (Store.State.Idempotency.PurgedThrough, Store.State.ShortIdempotency.PurgedThrough));
         Assert.Null(await Store.ReadAsync(ShortKey(2)));
         Assert.NotNull(await Store.ReadAsync(ShortKey(1)));
-        Assert.NotNull(await Store.ReadAsync(MemoryKey(1)));
+        Assert.NotNull(await Store.ReadAsync(RecordKey(1)));
 
-        await WriteAsync(Store, 1, VoidUpto(7), Put(InternalKeys.ShortIdempotencyExpiredThrough, "7"));
+        await WriteAsync(Store, 1, ExpireThrough(7), Put(SystemKeys.ShortIdempotencyExpiredThrough, "7"));
         await RemoveAllVoidAsync(Store);
         Assert.Equal((0L, 0L, 0L, 1L), CountsOf(Store));
     }
@@ -36,16 +44,16 @@ public abstract partial class StoreContract
     public async Task A_learner_gets_short_lived_records_and_their_expiry()
     {
         IStore learner = await OpenAsync();
-        await WriteAsync(learner, 1, ShortMemory(9));
+        await WriteAsync(learner, 1, PutShortRecord(9));
         await WriteAsync(
             Store,
             1,
-            ShortMemory(1),
-            ShortMemory(2),
+            PutShortRecord(1),
+            PutShortRecord(2),
             Put("a", "1"),
-            Put(InternalKeys.ShortIdempotencyExpiredThrough, "1")
+            Put(SystemKeys.ShortIdempotencyExpiredThrough, "1")
         );
-        await learner.StartSyncAsync(1, SyncKind.Full, OtherHistory);
+        await learner.StartSyncAsync(1, SyncKind.Full, OtherTimeline);
         Assert.Equal(PageOutcome.Written, await learner.WritePageAsync(1, null, await Store.ScanAsync(All)));
         Assert.True(
             await learner.WriteChangesAsync(
@@ -69,7 +77,7 @@ public abstract partial class StoreContract
             store.State.Entries
         );
 
-    private static string ShortKey(int number) => InternalKeys.ShortIdempotencyRecord(MemoryKey(number));
+    private static string ShortKey(int number) => SystemKeys.ShortIdempotencyRecord(RecordKey(number));
 
-    private static (string Key, byte[]? Value) ShortMemory(int number) => Put(ShortKey(number), "remembered");
+    private static (string Key, byte[]? Value) PutShortRecord(int number) => Put(ShortKey(number), "remembered");
 }

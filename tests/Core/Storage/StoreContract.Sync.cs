@@ -15,11 +15,11 @@ public abstract partial class StoreContract
         await AppendAsync(Store, 1, Put("a", "2"));
         await Store.PutLocalOnlyAsync(Local("l", "1"));
 
-        Assert.True(await Store.StartSyncAsync(1, SyncKind.Full, History));
+        Assert.True(await Store.StartSyncAsync(1, SyncKind.Full, Timeline));
 
         StoreState state = Store.State;
         Assert.False(state.IsFullySynced);
-        Assert.Equal((LogPosition.Zero, LogPosition.Zero, History), (state.Applied, state.Last, state.History));
+        Assert.Equal((LogPosition.Zero, LogPosition.Zero, Timeline), (state.Applied, state.Last, state.Timeline));
         Assert.Empty(state.Epochs.Starts);
         Assert.Null(state.Cursor);
         Assert.Equal((1L, 1L), (state.Entries, state.LocalEntries));
@@ -36,12 +36,12 @@ public abstract partial class StoreContract
             await Store.AppendAsync(4, Next(Store, 4, Put("a", "1")))
         );
         Assert.False(await Store.AlignAsync(4, EpochHistory.Empty, LogPosition.Zero));
-        Assert.False(await Store.StartSyncAsync(4, SyncKind.Full, History));
-        Assert.False(await Store.StartSyncAsync(4, SyncKind.Changes, History));
+        Assert.False(await Store.StartSyncAsync(4, SyncKind.Full, Timeline));
+        Assert.False(await Store.StartSyncAsync(4, SyncKind.Changes, Timeline));
         Assert.False(await Store.WriteChangesAsync(4, Changes(5, true, 5, Applied("a", 5))));
         Assert.Equal(before, Store.State);
 
-        await Store.StartSyncAsync(5, SyncKind.Full, History);
+        await Store.StartSyncAsync(5, SyncKind.Full, Timeline);
         before = Store.State;
         Assert.Equal(PageOutcome.Refused, await Store.WritePageAsync(4, null, Page(5, more: true, Applied("a", 5))));
         Assert.Equal(before, Store.State);
@@ -61,7 +61,7 @@ public abstract partial class StoreContract
             Delete("e"),
             Put("z", "old")
         );
-        await Store.StartSyncAsync(7, SyncKind.Full, History);
+        await Store.StartSyncAsync(7, SyncKind.Full, Timeline);
 
         Assert.Equal(
             PageOutcome.Written,
@@ -90,7 +90,7 @@ public abstract partial class StoreContract
     public async Task An_empty_last_page_removes_all_that_follows()
     {
         await WriteAsync(Store, 1, Put("a", "old"), Put("b", "old"));
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await Store.WritePageAsync(1, null, Page(9, more: true, Applied("a", 1)));
 
         Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, "a", Page(9, more: false)));
@@ -103,7 +103,7 @@ public abstract partial class StoreContract
     public async Task An_empty_only_page_removes_everything()
     {
         await WriteAsync(Store, 1, Put("a", "old"), Delete("b"));
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
 
         Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, null, Page(0, more: false)));
         Assert.True(
@@ -118,7 +118,7 @@ public abstract partial class StoreContract
     [Fact]
     public async Task A_full_sync_starts_over_after_the_primary_compacted_its_changes()
     {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await Store.WritePageAsync(1, null, Page(9, more: true, Applied("a", 1)));
 
         // The changes since the ninth write no longer contain all deletes.
@@ -130,7 +130,7 @@ public abstract partial class StoreContract
             PageOutcome.Refused,
             await Store.WritePageAsync(1, "b", Page(20, more: false) with { CompactedThrough = 10 })
         );
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
 
         Assert.Null(Store.State.Cursor);
         Assert.Equal(
@@ -141,26 +141,26 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task A_full_sync_of_the_same_history_continues_at_the_cursor()
+    public async Task A_full_sync_of_the_same_timeline_continues_at_the_cursor()
     {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await Store.WritePageAsync(1, null, Page(9, more: true, Applied("a", 1)));
         Store = await ReopenTrackedAsync(Store);
 
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         Assert.Equal(new SyncCursor("a", 9), Store.State.Cursor);
         Assert.False(Store.State.IsFullySynced);
 
-        await Store.StartSyncAsync(1, SyncKind.Full, OtherHistory);
+        await Store.StartSyncAsync(1, SyncKind.Full, OtherTimeline);
         Assert.Null(Store.State.Cursor);
-        Assert.Equal(OtherHistory, Store.State.History);
+        Assert.Equal(OtherTimeline, Store.State.Timeline);
     }
 
     [Fact]
     public async Task Only_a_complete_page_of_changes_moves_the_applied_position()
     {
         await WriteAsync(Store, 1, Put("a", "1"), Put("b", "1"));
-        await Store.StartSyncAsync(1, SyncKind.Changes, History);
+        await Store.StartSyncAsync(1, SyncKind.Changes, Timeline);
 
         Assert.True(await Store.WriteChangesAsync(1, Changes(4, false, 6, Applied("b", 3), Applied("c", 4))));
 
@@ -191,7 +191,7 @@ public abstract partial class StoreContract
     {
         await Store.AdoptAsync(View(1), asPrimary: true);
         await WriteAsync(Store, 1, Put("a", "1"), Put("b", "1"));
-        await Store.StartSyncAsync(1, SyncKind.Changes, History);
+        await Store.StartSyncAsync(1, SyncKind.Changes, Timeline);
         Assert.Equal(new LogPosition(1, 2), Store.State.SyncPosition);
 
         await Store.WriteChangesAsync(
@@ -204,7 +204,7 @@ public abstract partial class StoreContract
 
         Store = await ReopenTrackedAsync(Store);
         Assert.Equal((new LogPosition(1, 2), new LogPosition(2, 5)), (Store.State.Applied, Store.State.SyncPosition));
-        await Store.StartSyncAsync(1, SyncKind.Changes, History);
+        await Store.StartSyncAsync(1, SyncKind.Changes, Timeline);
         Assert.Equal(new LogPosition(2, 5), Store.State.SyncPosition);
 
         await Store.WriteChangesAsync(1, Changes(9, true, 9, Applied("b", 9)));
@@ -215,27 +215,27 @@ public abstract partial class StoreContract
     [Fact]
     public async Task The_changes_after_a_full_sync_continue_after_an_interruption()
     {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         Assert.Equal(LogPosition.Zero, Store.State.SyncPosition);
         await Store.WritePageAsync(1, null, Page(3, more: false, Applied("a", 1)));
         await Store.WriteChangesAsync(1, Changes(5, false, 9, Applied("b", 5)));
         Store = await ReopenTrackedAsync(Store);
         Assert.Equal((false, new LogPosition(2, 5)), (Store.State.IsFullySynced, Store.State.SyncPosition));
 
-        Assert.True(await Store.StartSyncAsync(1, SyncKind.Changes, History));
+        Assert.True(await Store.StartSyncAsync(1, SyncKind.Changes, Timeline));
         await Store.WriteChangesAsync(1, Changes(7, false, 9, Applied("c", 7)));
         Assert.Equal((false, new LogPosition(2, 7)), (Store.State.IsFullySynced, Store.State.SyncPosition));
 
-        Assert.True(await Store.StartSyncAsync(1, SyncKind.Full, History));
+        Assert.True(await Store.StartSyncAsync(1, SyncKind.Full, Timeline));
         Store = await ReopenTrackedAsync(Store);
         Assert.Equal(LogPosition.Zero, Store.State.SyncPosition);
-        Assert.False(await Store.StartSyncAsync(1, SyncKind.Changes, History));
+        Assert.False(await Store.StartSyncAsync(1, SyncKind.Changes, Timeline));
     }
 
     [Fact]
     public async Task The_log_continues_at_the_applied_position()
     {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await Store.WritePageAsync(1, null, Page(9, more: false, Applied("a", 1)));
         await Store.WriteChangesAsync(1, Changes(9, true, 9, Applied("a", 9)));
 
@@ -270,7 +270,7 @@ public abstract partial class StoreContract
     {
         Time.Advance(TimeSpan.FromHours(1));
         DateTimeOffset taken = Time.GetUtcNow();
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await Store.WritePageAsync(
             1,
             null,
@@ -287,7 +287,7 @@ public abstract partial class StoreContract
     [Fact]
     public async Task Tombstones_after_the_applied_position_are_not_collected()
     {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await Store.WritePageAsync(1, null, Page(9, more: false, Applied("a", 5) with { Value = null }));
 
         await Store.CollectTombstonesAsync(DateTimeOffset.MaxValue, long.MaxValue);
@@ -297,10 +297,10 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task Two_histories_with_the_same_sequences_do_not_hide_each_others_changes()
+    public async Task Two_timelines_with_the_same_sequences_do_not_hide_each_others_changes()
     {
         await WriteAsync(Store, 7, Put("x", "old"), Put("y", "old"));
-        await Store.StartSyncAsync(7, SyncKind.Full, History);
+        await Store.StartSyncAsync(7, SyncKind.Full, Timeline);
 
         // The new "a" and "b" exist beside the old "x" and "y", all with the sequences 1 and 2.
         await Store.WritePageAsync(7, null, Page(2, more: true, Applied("a", 1), Applied("b", 2)));
@@ -312,12 +312,12 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task A_partly_synced_store_that_starts_a_history_reuses_no_sequence()
+    public async Task A_partly_synced_store_that_starts_a_timeline_reuses_no_sequence()
     {
-        await Store.StartSyncAsync(3, SyncKind.Full, History);
+        await Store.StartSyncAsync(3, SyncKind.Full, Timeline);
         await Store.WritePageAsync(3, null, Page(9, more: true, Applied("a", 8), Applied("b", 2)));
 
-        StoreState state = await Store.AdoptAsync(View(4, OtherHistory), asPrimary: true);
+        StoreState state = await Store.AdoptAsync(View(4, OtherTimeline), asPrimary: true);
 
         Assert.True(state.IsFullySynced);
         Assert.Null(state.Cursor);
@@ -327,13 +327,13 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task A_store_that_starts_a_history_during_a_sync_of_changes_reuses_no_sequence()
+    public async Task A_store_that_starts_a_timeline_during_a_sync_of_changes_reuses_no_sequence()
     {
         await WriteAsync(Store, 2, Put("a", "1"));
-        await Store.StartSyncAsync(3, SyncKind.Changes, History);
+        await Store.StartSyncAsync(3, SyncKind.Changes, Timeline);
         await Store.WriteChangesAsync(3, Changes(5, false, 9, Applied("b", 5)));
 
-        StoreState state = await Store.AdoptAsync(View(4, OtherHistory), asPrimary: true);
+        StoreState state = await Store.AdoptAsync(View(4, OtherTimeline), asPrimary: true);
 
         Assert.Equal((new LogPosition(4, 6), 6L, null), (state.Applied, state.CompactedThrough, state.SyncedThrough));
     }

@@ -14,8 +14,8 @@ namespace Diststore.Core.Tests.Storage;
 /// </summary>
 public abstract partial class StoreContract : IAsyncLifetime
 {
-    private protected static readonly Guid History = new("11111111-0000-0000-0000-000000000001");
-    private protected static readonly Guid OtherHistory = new("22222222-0000-0000-0000-000000000002");
+    private protected static readonly Guid Timeline = new("11111111-0000-0000-0000-000000000001");
+    private protected static readonly Guid OtherTimeline = new("22222222-0000-0000-0000-000000000002");
     private protected static readonly MasterId A = Master("a", 1);
     private protected static readonly MasterId B = Master("b", 2);
 
@@ -118,8 +118,8 @@ public abstract partial class StoreContract : IAsyncLifetime
     private protected static MasterId Master(string name, byte seed) =>
         new(name, new Guid(seed, 0, 0, new byte[8]), new Guid(seed, 1, 0, new byte[8]));
 
-    private protected static MasterView View(long epoch, Guid? history = null) =>
-        new(epoch, history ?? History, A, B, OtherInSync: true);
+    private protected static MasterView View(long epoch, Guid? timeline = null) =>
+        new(epoch, timeline ?? Timeline, A, B, OtherInSync: true);
 
     private protected static (string Key, byte[]? Value) Put(string key, string value) =>
         (key, Encoding.UTF8.GetBytes(value));

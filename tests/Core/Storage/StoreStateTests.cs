@@ -9,7 +9,7 @@ namespace Diststore.Core.Tests.Storage;
 /// <summary>The rules that all stores share. <see cref="StoreContract"/> tests the stores themselves.</summary>
 public sealed class StoreStateTests
 {
-    private static readonly Guid History = Guid.NewGuid();
+    private static readonly Guid Timeline = Guid.NewGuid();
     private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid());
     private static readonly Batch First = Of(3, 1, 2),
         Second = Of(3, 3, 3),
@@ -19,7 +19,7 @@ public sealed class StoreStateTests
     private static readonly StoreState Some = StoreState.Empty with
     {
         HighestEpoch = 4,
-        History = History,
+        Timeline = Timeline,
         Applied = First.Last,
         Epochs = EpochHistory.Empty.With(3, 1),
         Pending = [Second, Third],
@@ -106,7 +106,7 @@ public sealed class StoreStateTests
     [Fact]
     public void Only_a_newer_view_is_stored_and_it_drops_the_candidate()
     {
-        MasterView view = new(6, History, A, null, false);
+        MasterView view = new(6, Timeline, A, null, false);
         StoreState adopted = Some.WithCandidate(5, A).WithView(view, asPrimary: false, Never);
         Assert.Equal((6, view, null), (adopted.HighestEpoch, adopted.View, adopted.Candidate));
         Assert.Equal(adopted, adopted.WithView(view with { Epoch = 5 }, asPrimary: false, Never));
@@ -115,13 +115,13 @@ public sealed class StoreStateTests
     }
 
     [Fact]
-    public void The_primary_starts_a_new_history_with_its_data()
+    public void The_primary_starts_a_new_timeline_with_its_data()
     {
         MasterView view = new(6, Guid.NewGuid(), A, null, false);
-        Assert.Equal(History, Some.WithView(view, asPrimary: false, Never).History);
+        Assert.Equal(Timeline, Some.WithView(view, asPrimary: false, Never).Timeline);
 
         StoreState begun = Some.WithView(view, asPrimary: true, static () => First.Last);
-        Assert.Equal((view.History, Some.Applied, 2), (begun.History, begun.Applied, begun.Pending.Count));
+        Assert.Equal((view.Timeline, Some.Applied, 2), (begun.Timeline, begun.Applied, begun.Pending.Count));
 
         // After an unfinished sync the store holds entries beyond its applied position.
         begun = Partly.WithView(view, asPrimary: true, static () => new LogPosition(4, 77));
@@ -134,9 +134,9 @@ public sealed class StoreStateTests
     [Fact]
     public void A_sync_of_changes_drops_only_the_pending_batches_and_needs_a_whole_store()
     {
-        StoreState started = Some.StartSync(4, SyncKind.Changes, History)!;
+        StoreState started = Some.StartSync(4, SyncKind.Changes, Timeline)!;
         Assert.Equal((Some.Applied, true, 0), (started.Applied, started.IsFullySynced, started.Pending.Count));
-        Assert.Null(Partly.StartSync(4, SyncKind.Changes, History));
+        Assert.Null(Partly.StartSync(4, SyncKind.Changes, Timeline));
     }
 
     [Theory]
@@ -236,8 +236,8 @@ public sealed class StoreStateTests
 
         // Pages may bring records that are older than the purged ones.
         state = state.WithPurged(purge, 1);
-        Assert.Equal(0, state.StartSync(4, SyncKind.Full, History)!.Idempotency.PurgedThrough);
-        Assert.Equal(1, state.StartSync(4, SyncKind.Changes, History)!.Idempotency.PurgedThrough);
+        Assert.Equal(0, state.StartSync(4, SyncKind.Full, Timeline)!.Idempotency.PurgedThrough);
+        Assert.Equal(1, state.StartSync(4, SyncKind.Changes, Timeline)!.Idempotency.PurgedThrough);
         Assert.Equal(state.Idempotency, state.Restored(Guid.NewGuid(), 0, Guid.NewGuid()).Idempotency);
     }
 
@@ -257,12 +257,12 @@ public sealed class StoreStateTests
             (2, 0, false),
             (state.ShortIdempotency.PurgedThrough, state.Idempotency.PurgedThrough, state.NextPurge!.Value.IsShort)
         );
-        Assert.Equal(0, state.StartSync(4, SyncKind.Full, History)!.ShortIdempotency.PurgedThrough);
+        Assert.Equal(0, state.StartSync(4, SyncKind.Full, Timeline)!.ShortIdempotency.PurgedThrough);
         Assert.Equal(state.ShortIdempotency, state.Restored(Guid.NewGuid(), 0, Guid.NewGuid()).ShortIdempotency);
     }
 
     [Fact]
-    public void A_history_that_starts_with_incomplete_data_expires_all_records_and_ends_all_watches()
+    public void A_timeline_that_starts_with_incomplete_data_expires_all_records_and_ends_all_watches()
     {
         var view = new MasterView(
             9,
@@ -272,7 +272,7 @@ public sealed class StoreStateTests
             OtherInSync: false
         );
         var highest = new LogPosition(4, 77);
-        StoreState started = Partly.StartHistory(view, highest);
+        StoreState started = Partly.StartTimeline(view, highest);
         Assert.Equal((78, 78), ExpiredIn(started));
         Assert.Equal((new LogPosition(9, 78), 78), (started.Applied, started.CompactedThrough));
         Assert.False(
@@ -284,19 +284,19 @@ public sealed class StoreStateTests
             Idempotency = new(ExpiredThrough: 1),
             ShortIdempotency = new(ExpiredThrough: 2),
         };
-        Assert.Equal((1, 2), ExpiredIn(whole.StartHistory(view, First.Last)));
+        Assert.Equal((1, 2), ExpiredIn(whole.StartTimeline(view, First.Last)));
 
         // During a sync of changes some of them are missing. Records from later batches expire too.
         StoreState pulling = Some with { SyncedThrough = highest, Pending = [] };
-        Assert.Equal((78, 78), ExpiredIn(pulling.StartHistory(view, highest)));
+        Assert.Equal((78, 78), ExpiredIn(pulling.StartTimeline(view, highest)));
         var streamed = new Batch(highest, [new Entry("k", [1], null, new LogPosition(4, 78))], default);
-        Assert.Equal((78, 78), ExpiredIn((pulling with { Pending = [streamed] }).StartHistory(view, highest)));
+        Assert.Equal((78, 78), ExpiredIn((pulling with { Pending = [streamed] }).StartTimeline(view, highest)));
     }
 
     private static (long, long) ExpiredIn(StoreState state) =>
         (state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough);
 
-    private static LogPosition Never() => throw new InvalidOperationException("no history begins");
+    private static LogPosition Never() => throw new InvalidOperationException("no timeline begins");
 
     private static Entry Entry(long epoch, long sequence) =>
         new($"key-{sequence}", [1], null, new LogPosition(epoch, sequence));

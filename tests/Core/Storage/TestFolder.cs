@@ -123,5 +123,5 @@ internal static class Writes
 internal static class RawDatabase
 {
     public static RocksDbSharp.ColumnFamilyHandle Family(this RocksDbSharp.RocksDb db, ColumnFamily family) =>
-        db.GetColumnFamily(EngineOptions.Names[(int)family]);
+        db.GetColumnFamily(RocksDbOptions.Names[(int)family]);
 }

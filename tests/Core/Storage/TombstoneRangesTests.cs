@@ -100,15 +100,15 @@ public sealed class TombstoneRangesTests : IDisposable
     // Returns the number of rows that were read.
     private static int AssertScan(IKeyReader reader, string[] live, string prefix, int maxKeys)
     {
-        List<HeadPage> pages = [];
+        List<HeaderPage> pages = [];
         do
         {
-            pages.Add(reader.ScanHeads(new HeadScan(prefix, pages.LastOrDefault()?.Next, maxKeys, int.MaxValue)));
+            pages.Add(reader.ScanHeaders(new HeaderScan(prefix, pages.LastOrDefault()?.Next, maxKeys, int.MaxValue)));
         } while (pages[^1].Next is not null);
 
         Assert.Equal(
             live.Where(key => key.StartsWith(prefix, StringComparison.Ordinal)),
-            pages.SelectMany(static page => page.Heads).Select(static header => header.Key)
+            pages.SelectMany(static page => page.Headers).Select(static header => header.Key)
         );
         return pages.Sum(static page => page.ScannedRows);
     }

@@ -6,7 +6,7 @@ using Diststore.Storage;
 
 namespace Diststore.Core.Tests.Storage;
 
-/// <summary>Long values have rows of their own, which scans of heads do not read.</summary>
+/// <summary>Long values have rows of their own, which scans of headers do not read.</summary>
 public sealed class ValueRowTests : IDisposable
 {
     private static readonly string Long = new('v', 2000);
@@ -26,9 +26,9 @@ public sealed class ValueRowTests : IDisposable
         RemoveValues("a");
         await using RocksStore without = _folder.Open();
 
-        HeadPage listed = await without.ScanHeadsAsync(new HeadScan("", null, 10, 1 << 20));
-        Assert.Equal([("a", 2000), ("b", 5)], listed.Heads.Select(static head => (head.Key, head.ValueBytes)));
-        Assert.Equal(2000, (await without.ReadHeadsAsync(["a"]))[0]!.ValueBytes);
+        HeaderPage listed = await without.ScanHeadersAsync(new HeaderScan("", null, 10, 1 << 20));
+        Assert.Equal([("a", 2000), ("b", 5)], listed.Headers.Select(static header => (header.Key, header.ValueBytes)));
+        Assert.Equal(2000, (await without.ReadHeadersAsync(["a"]))[0]!.ValueBytes);
 
         // A read that needs the value fails, and so does the store.
         StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(async () =>
@@ -105,7 +105,7 @@ public sealed class ValueRowTests : IDisposable
             var batch = new Batch(last, [entry], noon);
             await store.AppendAsync(1, batch);
             await store.ApplyAsync(batch.Last);
-            EntryHead first = (await store.ReadExpiredAsync(noon.AddSeconds(100), 1))[0];
+            EntryHeader first = (await store.ReadExpiredAsync(noon.AddSeconds(100), 1))[0];
             int limit = seconds switch
             {
                 60 => 60,

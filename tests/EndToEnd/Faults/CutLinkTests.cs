@@ -12,7 +12,7 @@ public sealed class CutLinkTests(ITestOutputHelper output)
 {
     private const int Attempts = 8; // requests of each kind to the node that is cut off
 
-    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of Copies:MaxStaleness
+    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of LocalCache:MaxStaleness
     private static readonly TimeSpan ChangesAllowed = TimeSpan.FromSeconds(20); // of the view, after a cut
     private static readonly TimeSpan AddressSpreads = TimeSpan.FromSeconds(5); // of a registry that has moved
     private static readonly TimeSpan LongCut = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_CUT_SECONDS", 120));

@@ -92,7 +92,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             for (int i = 0; i < damaged.Length; i++)
             {
                 string? file = one.File.Find(_cluster.DataOf(damaged[i]));
-                Skip.If(file is null, "the engine has no such file now");
+                Skip.If(file is null, "RocksDB has no such file now");
                 StoreFile.Harm(file, one.Damage, (i + 1) / 3.0);
             }
 

@@ -30,7 +30,7 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
         );
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
-        SiloProcess[] copies = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
+        SiloProcess[] cacheNodes = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
 
         var up = new UpNodes([.. cluster.Nodes]);
         MetadataClient[] registers =
@@ -46,7 +46,7 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
             .. registers.Select(client => client.RunAsync(stop.Token)),
             numbered.WriteAsync(cluster, stop.Token, perSecond: 1000),
             reading,
-            ReadNewAndMissingKeysAsync(copies, stop.Token),
+            ReadNewAndMissingKeysAsync(cacheNodes, stop.Token),
         ]);
         await Eventually.TrueAsync(
             async () =>
@@ -78,7 +78,7 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
                 .SelectMany(static reads => reads)
                 .Select(read => numbered.AgeOf(read.Number, read.BegunAt)),
         ];
-        Assert.InRange(ages.Max(), TimeSpan.Zero, TimeSpan.FromSeconds(1)); // the default of Copies:MaxStaleness
+        Assert.InRange(ages.Max(), TimeSpan.Zero, TimeSpan.FromSeconds(1)); // the default of LocalCache:MaxStaleness
         foreach (SiloProcess node in cluster.Nodes)
         {
             await Task.WhenAll(registers.Select(client => client.CheckAsync(node, cluster.Tails)));

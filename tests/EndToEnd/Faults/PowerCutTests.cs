@@ -67,7 +67,9 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             );
 
             // Otherwise the other master could hide that a node took its store for damaged.
-            Assert.All(disks, disk => Assert.False(Directory.Exists(Path.Combine(disk.Path, "data", "kept")), at));
+            Assert.All(disks, disk =>
+                Assert.False(Directory.Exists(Path.Combine(disk.Path, "data", "quarantine")), at)
+            );
         }
 
         int acknowledged = all.Sum(static writer => writer.Acknowledged);

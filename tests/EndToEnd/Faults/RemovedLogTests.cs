@@ -4,7 +4,7 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>
-/// A master whose engine has lost a log that is not the newest one. Its log still ends where it must.
+/// A master that has lost a WAL file of RocksDB, but not the newest one. Its log still ends where it must.
 /// </summary>
 [Trait("Category", "nightly")]
 public sealed class RemovedLogTests

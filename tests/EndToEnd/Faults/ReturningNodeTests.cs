@@ -9,28 +9,28 @@ public sealed class ReturningNodeTests
 {
     private const int Keys = 30;
 
-    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of Copies:MaxStaleness
+    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of LocalCache:MaxStaleness
 
     // The masters purge tombstones while the node is away.
     private static readonly string[] ShortRetention = ["Masters:TombstoneRetention=00:00:01"];
 
     [SkippableFact]
-    public async Task An_old_copy_holder_returns_and_no_deleted_key_comes_back()
+    public async Task A_stale_cache_node_returns_and_no_deleted_key_comes_back()
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });
         ClusterView view = await RestartTests.FillAsync(cluster, Keys);
-        SiloProcess[] copies = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
-        SiloProcess away = copies[0];
+        SiloProcess[] cacheNodes = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
+        SiloProcess away = cacheNodes[0];
         foreach (string key in RestartTests.Keys(Keys))
         {
-            await Eventually.TrueAsync( // a node keeps copies only after its first poll of the primary
+            await Eventually.TrueAsync( // a node caches entries only after its first poll of the primary
                 async () =>
                 {
                     Answer read = await away.Http.GetAsync(key);
-                    Answer copy = await away.Http.GetLocalAsync(key);
-                    return read.Status == 200 && copy.Status == 200
+                    Answer cached = await away.Http.GetLocalAsync(key);
+                    return read.Status == 200 && cached.Status == 200
                         ? null
-                        : $"{key} at {away.Name}: {read}, then {copy}";
+                        : $"{key} at {away.Name}: {read}, then {cached}";
                 },
                 Eventually.Timeout,
                 cluster.Tails
@@ -46,8 +46,8 @@ public sealed class ReturningNodeTests
         await Task.Delay(Bound, TimeProvider.System); // until then, a read may return the value from before the delete
         away.Process.Resume();
 
-        // The paused node missed the invalidations and kept its copies. No other node may return one of them.
-        await CheckStayDeletedAsync(cluster, [copies[1], away], () => Task.FromResult(true));
+        // The paused node missed the invalidations and kept its cached entries. No other node may return one.
+        await CheckStayDeletedAsync(cluster, [cacheNodes[1], away], () => Task.FromResult(true));
         await cluster.WaitUntilCompleteAsync();
         await CheckStayDeletedAsync(cluster, cluster.Nodes, () => Task.FromResult(true));
     }

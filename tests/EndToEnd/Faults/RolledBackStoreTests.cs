@@ -222,10 +222,10 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
             : null;
     }
 
-    // The node with the newer writes must have kept them, and must say so until an operator has removed them.
+    // The node with the newer writes must quarantine them, and must say so until an operator has removed them.
     private static async Task CheckReportAsync(ProcessCluster cluster, SiloProcess newer)
     {
-        string kept = Path.Combine(cluster.DataOf(newer), "kept");
+        string quarantine = Path.Combine(cluster.DataOf(newer), "quarantine");
         await Eventually.TrueAsync(
             async () =>
             {
@@ -254,9 +254,11 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
                     return "no warning reports the loss";
                 }
 
-                return Directory.Exists(kept) && Directory.EnumerateFiles(kept, "*", SearchOption.AllDirectories).Any()
+                return
+                    Directory.Exists(quarantine)
+                    && Directory.EnumerateFiles(quarantine, "*", SearchOption.AllDirectories).Any()
                     ? null
-                    : $"{kept} is empty";
+                    : $"{quarantine} is empty";
             },
             Deadline,
             cluster.Tails
@@ -267,7 +269,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         );
         Assert.True(exitCode != 0 && check.Contains(newer.Name, StringComparison.Ordinal), $"{exitCode} {check}");
 
-        Directory.Delete(kept, recursive: true);
+        Directory.Delete(quarantine, recursive: true);
         await Eventually.TrueAsync(async () => await FindWarningAsync(cluster, newer), Deadline, cluster.Tails);
     }
 
@@ -281,7 +283,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
             .Select(static warning => warning.GetString()!)
             .FirstOrDefault(warning =>
                 warning.StartsWith(node.Name, StringComparison.Ordinal)
-                && warning.Contains("kept", StringComparison.Ordinal)
+                && warning.Contains("quarantine/", StringComparison.Ordinal)
             );
     }
 }

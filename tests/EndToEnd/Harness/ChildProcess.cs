@@ -154,7 +154,7 @@ internal sealed partial class ChildProcess : IDisposable
         }
         catch (OperationCanceledException)
         {
-            Assert.Fail($"did not end within {deadline.TotalSeconds:0.#} s; output:\n{Tail()}");
+            Assert.Fail($"did not exit within {deadline.TotalSeconds:0.#} s; output:\n{Tail()}");
         }
 
         return _process.ExitCode;

@@ -33,7 +33,7 @@ internal static class Damage
     /// <summary>Flips one bit in each megabyte of all large tables of a running node.</summary>
     public static void FlipBytes(string data)
     {
-        // The engine may merge tables meanwhile. Then the merged table is damaged instead.
+        // RocksDB may merge tables meanwhile. Then the merged table is damaged instead.
         var damaged = new HashSet<string>();
         bool isComplete = false;
         while (!isComplete)

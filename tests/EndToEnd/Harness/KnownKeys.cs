@@ -67,17 +67,17 @@ internal sealed class KnownKeys
 
     /// <summary>
     /// Returns <see langword="null"/> if all nodes run, two masters are in sync, and each node returns all keys. Fails
-    /// if a node has ended or returns a wrong value.
+    /// if a node has exited or returns a wrong value.
     /// </summary>
     public async Task<string?> FindProblemAsync(ProcessCluster cluster)
     {
-        string[] ended =
+        string[] exited =
         [
             .. cluster
                 .Nodes.Where(static node => !node.IsRunning)
-                .Select(static node => $"{node.Name} ended: {node.Process.Tail(1)}"),
+                .Select(static node => $"{node.Name} exited: {node.Process.Tail(1)}"),
         ];
-        Assert.True(ended.Length == 0, string.Join("; ", ended));
+        Assert.True(exited.Length == 0, string.Join("; ", exited));
         bool isComplete = await CheckAsync(cluster);
         ClusterView view = await cluster.Nodes[^1].Http.ClusterAsync();
         if (!isComplete)

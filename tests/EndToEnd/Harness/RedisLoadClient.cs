@@ -9,7 +9,7 @@ namespace Diststore.EndToEnd.Tests.Harness;
 /// A script of the folder <c>RedisLoad</c>, which uses a real client library and never repeats a command. Not
 /// thread-safe.
 /// <para>
-/// Its arguments are an address, a port and the first of its unique values. It ends if its directory has a file
+/// Its arguments are an address, a port and the first of its unique values. It exits if its directory has a file
 /// <c>stop</c>. It pauses for 50 ms after each operation. All scripts share a counter, a lock and a register, which get
 /// new keys every 2 s.
 /// </para>

@@ -59,7 +59,7 @@ internal sealed class SeparateVoter : IDisposable
     }
 
     /// <summary>
-    /// Runs the program of the process. It ends with its standard input, so it never outlives the process of the test.
+    /// Runs the program of the process. It exits when its standard input closes, so it never outlives the test.
     /// </summary>
     public static async Task RunProgramAsync(string[] args)
     {

@@ -123,7 +123,7 @@ internal static class Readiness
             {
                 Assert.False(
                     process.HasExited,
-                    $"{name} ended with {(process.HasExited ? process.ExitCode : 0)}; output:\n{process.Tail()}"
+                    $"{name} exited with {(process.HasExited ? process.ExitCode : 0)}; output:\n{process.Tail()}"
                 );
                 Answer answer = await http.FetchAsync("/health/ready");
                 return answer.Status == 200 ? null : $"{name} is not ready: {answer}";

@@ -22,7 +22,7 @@ internal enum FileDamage
 /// </param>
 internal sealed record StoreFile(string Name, Func<string, string?> Find)
 {
-    // The engine writes the name of the column family into the properties of each table.
+    // RocksDB writes the name of the column family into the properties of each table.
     private static readonly string[] Families =
     [
         "default",
@@ -52,7 +52,7 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
         new("voter", static data => Newest(Path.Combine(data, "voter"), "voter.?")),
     ];
 
-    /// <summary>Returns the engine's logs, the oldest first.</summary>
+    /// <summary>Returns RocksDB's WAL files, the oldest first.</summary>
     public static IEnumerable<string> Logs(string data) =>
         Directory.EnumerateFiles(data, "*.log").Order(StringComparer.Ordinal);
 
@@ -87,7 +87,7 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     }
 
     /// <summary>
-    /// Makes the engine of a node begin another log. It still needs the earlier one for all rows but the local-only
+    /// Makes a node's RocksDB begin another WAL file. It still needs the earlier one for all rows but the local-only
     /// ones, which fill their buffer here.
     /// </summary>
     public static async Task BeginLogAsync(ProcessCluster cluster, SiloProcess node)

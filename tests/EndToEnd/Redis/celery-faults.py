@@ -10,7 +10,7 @@ role, host, port, jobs, per_second = sys.argv[1:]
 app = Celery("faults", broker=f"redis://{host}:{port}")
 
 # A task that a worker has taken but not acknowledged returns after this time. The default is an hour.
-# If a worker ends while it returns such tasks, its lock keeps the others from that, by default for five minutes.
+# If a worker exits while it returns such tasks, its lock keeps the others from that, by default for five minutes.
 app.conf.broker_transport_options = {"visibility_timeout": 20, "unacked_mutex_expire": 10}
 
 
@@ -41,7 +41,7 @@ def produce():
             acknowledged += 1
 
 
-# A worker ends if one of its writes gets UNKNOWN. It then starts again, as it would under a service manager.
+# A worker exits if one of its writes gets UNKNOWN. It then starts again, as it would under a service manager.
 def work():
     options = ["--pool=solo", "--without-mingle", "--without-gossip", "--without-heartbeat"]
     append("started", os.getpid())

@@ -1,4 +1,4 @@
-# Runs the default list of redis-benchmark, which ends at the first error. Prints the names of its tests, and what they
+# Runs the default list of redis-benchmark, which exits at the first error. Prints the names of its tests, and what they
 # have left. Arguments: host, port.
 set -eu
 host=$1 port=$2

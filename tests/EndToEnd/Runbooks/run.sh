@@ -153,21 +153,22 @@ open_redis_port() {
 }
 redis_on_a() { on a bash -lc "REDISCLI_AUTH=\$(cat \$DISTSTORE_TOKEN_FILE) redis-cli -e -h ${address[a]} $*"; }
 
-# keep_store: node a sets its store aside, as if the other nodes had lost its writes, and the cluster loses two keys.
-keep_store() {
-  local store=01234567-89ab-cdef-0123-456789abcdef marker=/var/lib/diststore/diststore.keep-2027-01-02T03-04-05Z
+# quarantine_store: node a quarantines its store, as if the others had lost its writes. The cluster loses two keys.
+quarantine_store() {
+  local store=01234567-89ab-cdef-0123-456789abcdef marker=/var/lib/diststore/diststore.quarantine-2027-01-02T03-04-05Z
   on a bash -lc 'diststore put order-17 paid'
   on a service diststored stop
   printf '{"store":{"name":"","reason":"lost-writes","text":"it has applied acknowledged writes that the primary does not have",
-    "at":"2027-01-02T03:04:05Z","storeId":"%s","history":"%s","applied":{"epoch":1,"sequence":1},"last":{"epoch":1,"sequence":1},
+    "at":"2027-01-02T03:04:05Z","storeId":"%s","timeline":"%s",
+    "applied":{"epoch":1,"sequence":1},"last":{"epoch":1,"sequence":1},
     "keys":2,"bytes":0},"hasLocalEntries":true}' "$store" "$store" >"$work/a$marker"
   on a chown --reference=/var/lib/diststore "$marker"
   on a service diststored start
   on a bash -lc 'diststore delete order-17 && diststore delete jobs:mail'
 }
 
-# settle_masters: makes a the primary and b the secondary again, as the next page shows them.
-settle_masters() {
+# reset_masters: makes a the primary and b the secondary again, as the next page shows them.
+reset_masters() {
   local masters
   for _ in {1..6}; do
     masters=$(on a bash -lc 'diststore check --nodes a,b,c --wait 2m' || true)
@@ -200,11 +201,11 @@ for step in "$steps"/*; do
       replace-a-dead-machine) lose b ;;
       rotate-secrets) add_certificate ;;
       back-up-and-restore) add_collection ;;
-      lost-writes) keep_store ;;
+      lost-writes) quarantine_store ;;
       upgrade)
         [[ $(redis_on_a lindex jobs:mail 2999) == 3000 ]] || fail "the list was not recovered"
         sed -i '/"Redis":/d' "$work/a/etc/diststore/diststore.json"
-        settle_masters
+        reset_masters
         rm "$work"/[abc]/{tmp/diststore_*.deb,usr/sbin/policy-rc.d}
         cp "$work"/diststore_0.4.0_*.deb "$work/a/tmp"
         ;;

@@ -197,7 +197,7 @@ public sealed class ClusterDiststoreTests
         var pool = new NodePool(nodes.Time, NullLogger<NodePool>.Instance);
         var early = new ClusterDiststore(
             pool,
-            FakeNodes.NoCopies,
+            FakeNodes.NoLocalCache,
             nodes.Time,
             NullLogger<ClusterDiststore>.Instance,
             new()

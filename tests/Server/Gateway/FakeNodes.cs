@@ -11,7 +11,7 @@ namespace Diststore.Server.Tests.Gateway;
 /// <summary>The nodes of a gateway, with replies from the test. The clock stands still, so nothing times out.</summary>
 internal sealed class FakeNodes
 {
-    public static readonly GatewayCopies NoCopies = new(Cache: null, "", TimeSpan.Zero);
+    public static readonly GatewayCache NoLocalCache = new(Cache: null, "", TimeSpan.Zero);
 
     private readonly ConcurrentDictionary<string, FakeNode> _nodes = new(StringComparer.Ordinal);
 
@@ -20,7 +20,7 @@ internal sealed class FakeNodes
         Pool = new NodePool(Time, NullLogger<NodePool>.Instance);
         Pool.Connect(name => this[name].Grain);
         Update(1, names);
-        Store = new ClusterDiststore(Pool, NoCopies, Time, NullLogger<ClusterDiststore>.Instance, new());
+        Store = new ClusterDiststore(Pool, NoLocalCache, Time, NullLogger<ClusterDiststore>.Instance, new());
     }
 
     public TestTime Time { get; } = new();

@@ -32,7 +32,7 @@ public sealed class GatewaySettingsTests
         GatewaySettings defaults = Good();
         Assert.Equal(
             (10_000, 256L << 20, 1000),
-            (defaults.Limits.MaxConnections, defaults.Limits.MaxBytesInFlight.Bytes, defaults.Limits.MaxStreams)
+            (defaults.Limits.MaxConnections, defaults.Limits.MaxClientMemory.Bytes, defaults.Limits.MaxWatchers)
         );
         Assert.Null(defaults.Http.AllowedHosts);
         Assert.Equal(["a", "b"], Good("Http:AllowedHosts=a, b").Http.AllowedHosts);
@@ -70,7 +70,7 @@ public sealed class GatewaySettingsTests
     {
         string[] exposed = ["Node:Address=10.0.0.1", "Security:AllowInsecure=true"];
 
-        string warning = Assert.Single(Good([.. exposed, "Redis:CopiesPort=6380"]).Warnings);
+        string warning = Assert.Single(Good([.. exposed, "Redis:LocalCachePort=6380"]).Warnings);
 
         Assert.Contains("Diststore:Security:TokensFile", warning, StringComparison.Ordinal);
         Assert.Empty(Good([.. exposed, "Redis:Port=6379", "Security:Tokens=a"]).Warnings);
@@ -89,14 +89,14 @@ public sealed class GatewaySettingsTests
     [InlineData("Limits:MaxValueBytes", "0")]
     [InlineData("Limits:MaxValueBytes", "65 MiB")]
     [InlineData("Limits:MaxConnections", "0")]
-    [InlineData("Limits:MaxStreams", "100001")]
-    [InlineData("Limits:MaxBytesInFlight", "15 MiB")]
-    [InlineData("Limits:MaxBytesInFlight", "1025 GiB")]
+    [InlineData("Limits:MaxWatchers", "100001")]
+    [InlineData("Limits:MaxClientMemory", "15 MiB")]
+    [InlineData("Limits:MaxClientMemory", "1025 GiB")]
     [InlineData("Http:AllowedHosts", "a:80")]
     [InlineData("Http:Prot", "80")]
     [InlineData("Silo:Port", "80")]
     [InlineData("Cluster:Port", "80")]
-    [InlineData("Copies:MaxBytes", "1")]
+    [InlineData("LocalCache:MaxBytes", "1")]
     [InlineData("Security:ClusterKey", "short")]
     [InlineData("Security:Tokens", "")]
     [InlineData("Security:Tokens", ",")]
@@ -115,8 +115,8 @@ public sealed class GatewaySettingsTests
     }
 
     [Fact]
-    public void Ports_and_copies_can_be_zero() =>
-        Assert.Equal("http://127.0.0.1:0", Good("Http:Port=0", "Https:Port=0", "Copies:MaxBytes=0").Url);
+    public void Ports_and_the_local_cache_size_can_be_zero() =>
+        Assert.Equal("http://127.0.0.1:0", Good("Http:Port=0", "Https:Port=0", "LocalCache:MaxBytes=0").Url);
 
     [Theory]
     [InlineData("--Http:Port=1", "Unknown argument '--Http:Port'")]

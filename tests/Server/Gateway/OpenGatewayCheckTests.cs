@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Tests.Gateway;
 
-/// <summary>The warning of a gateway without tokens in front of nodes that have some.</summary>
+/// <summary>The warning of a gateway without access tokens in front of nodes that have some.</summary>
 public sealed class OpenGatewayCheckTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(20);
@@ -24,18 +24,7 @@ public sealed class OpenGatewayCheckTests
                 ? null
                 : new ClusterStatus(
                     null,
-                    [
-                        new NodeStatus(
-                            "a",
-                            NodeRole.Copies,
-                            true,
-                            0,
-                            default,
-                            default,
-                            0,
-                            RequiresToken: nodesHaveTokens
-                        ),
-                    ],
+                    [new NodeStatus("a", NodeRole.Cache, true, 0, default, default, 0, RequiresToken: nodesHaveTokens)],
                     "a",
                     Availability.Joined
                 );

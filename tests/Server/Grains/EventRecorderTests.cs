@@ -65,8 +65,8 @@ public sealed class EventRecorderTests
         AssertLast("elected", "a is the primary", "the cluster had no masters");
         registry.NewView(Both, Both with { Epoch = 4, Other = null, OtherInSync = false }, "the secondary is lost");
         AssertLast("out-of-sync", "b is no longer in sync", "the secondary is lost");
-        registry.NewView(Both, Both with { Epoch = 5, IsContested = true }, "c has other data");
-        AssertLast("contested", "Writes are refused because of two histories", "c has other data");
+        registry.NewView(Both, Both with { Epoch = 5, IsSplitBrain = true }, "c has other data");
+        AssertLast("split-brain", "Writes are refused because of two timelines", "c has other data");
         registry.NewView(
             Both,
             Both with
@@ -109,20 +109,32 @@ public sealed class EventRecorderTests
     {
         AssertRequest(
             "b is in maintenance for up to 10 min",
-            "requested with the token ann",
+            "requested with the access token ann",
             OperatorAction.Maintenance,
             "ann",
             TimeSpan.FromMinutes(10)
         );
         AssertRequest(
             "The maintenance of b has ended",
-            "requested without a token",
+            "requested without an access token",
             OperatorAction.Maintenance,
             null,
             TimeSpan.Zero
         );
-        AssertRequest("b stepped down", "requested with the token ann", OperatorAction.StepDown, "ann", TimeSpan.Zero);
-        AssertRequest("b sent a backup", "requested with the token ann", OperatorAction.Backup, "ann", TimeSpan.Zero);
+        AssertRequest(
+            "b stepped down",
+            "requested with the access token ann",
+            OperatorAction.StepDown,
+            "ann",
+            TimeSpan.Zero
+        );
+        AssertRequest(
+            "b sent a backup",
+            "requested with the access token ann",
+            OperatorAction.Backup,
+            "ann",
+            TimeSpan.Zero
+        );
     }
 
     private void AssertRequest(string text, string detail, OperatorAction action, string? token, TimeSpan duration)

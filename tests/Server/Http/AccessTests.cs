@@ -175,7 +175,7 @@ public sealed class AccessTests : IAsyncLifetime
     {
         foreach (string target in new[] { "GET /get/k", "GET /getlocal/k", "GET /v1/kv/k", "HEAD /v1/kv/k" })
         {
-            Answer answer = await SendHeadAsync(target);
+            Answer answer = await SendHeadersAsync(target);
             Assert.Equal((404, "same-origin"), (answer.Status, answer.Header("Cross-Origin-Resource-Policy")));
         }
     }
@@ -195,7 +195,7 @@ public sealed class AccessTests : IAsyncLifetime
             }
         )
         {
-            Answer answer = await SendHeadAsync(target);
+            Answer answer = await SendHeadersAsync(target);
             Assert.Equal("sandbox; default-src 'none'", answer.Header("Content-Security-Policy"));
             Assert.Equal("same-origin", answer.Header("Cross-Origin-Resource-Policy"));
             Assert.Equal("nosniff", answer.Header("X-Content-Type-Options"));
@@ -232,7 +232,7 @@ public sealed class AccessTests : IAsyncLifetime
     public async Task A_malformed_chunk_is_a_client_error(string body)
     {
         foreach (
-            string head in new[]
+            string start in new[]
             {
                 "PUT /v1/kv/k HTTP/1.1",
                 "POST /k HTTP/1.1",
@@ -243,16 +243,16 @@ public sealed class AccessTests : IAsyncLifetime
         )
         {
             Answer answer = await _server.SendAsync(
-                $"{head}\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{body}"
+                $"{start}\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{body}"
             );
-            Assert.True(answer.Status is 400 or 404 or 413, $"{head} {answer.Status} {answer.Body}");
+            Assert.True(answer.Status is 400 or 404 or 413, $"{start} {answer.Status} {answer.Body}");
         }
 
         Assert.Empty(_server.Store.Replicated);
         Assert.Equal("", _server.Log.TakeErrors());
     }
 
-    private async Task<Answer> SendHeadAsync(string request)
+    private async Task<Answer> SendHeadersAsync(string request)
     {
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, _server.Port);

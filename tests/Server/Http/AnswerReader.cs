@@ -11,7 +11,7 @@ namespace Diststore.Server.Tests.Http;
 /// </summary>
 internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
 {
-    private const int MaxHeadBytes = 16 * 1024;
+    private const int MaxHeaderBytes = 16 * 1024;
 
     private readonly MemoryStream _read = new();
     private int _at;
@@ -35,15 +35,15 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
     // Whether the server closes after this answer.
     private async Task<bool> ReadAsync(CancellationToken deadline)
     {
-        string[] head = (await HeadAsync(deadline)).Split("\r\n");
-        Assert.True(StatusLine().IsMatch(head[0]), $"this is no status line: {head[0]}");
-        int status = int.Parse(head[0].AsSpan(9, 3), NumberStyles.None, CultureInfo.InvariantCulture);
+        string[] section = (await HeaderSectionAsync(deadline)).Split("\r\n");
+        Assert.True(StatusLine().IsMatch(section[0]), $"this is no status line: {section[0]}");
+        int status = int.Parse(section[0].AsSpan(9, 3), NumberStyles.None, CultureInfo.InvariantCulture);
         if (status >= 200)
         {
             Statuses.Add(status);
         }
 
-        ILookup<string, string> headers = head[1..]
+        ILookup<string, string> headers = section[1..]
             .Select(Header)
             .ToLookup(static header => header.Name, static header => header.Value, StringComparer.OrdinalIgnoreCase);
         bool closes = headers["Connection"].Contains("close");
@@ -81,18 +81,18 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
         return closes;
     }
 
-    private async Task<string> HeadAsync(CancellationToken deadline)
+    private async Task<string> HeaderSectionAsync(CancellationToken deadline)
     {
         int end;
         while ((end = Unread().IndexOf("\r\n\r\n"u8)) < 0)
         {
-            Assert.True(_read.Length - _at < MaxHeadBytes, $"this has no end: {Rest()}");
-            await NeedAsync((int)_read.Length - _at + 1, "an answer's head", deadline);
+            Assert.True(_read.Length - _at < MaxHeaderBytes, $"this has no end: {Rest()}");
+            await NeedAsync((int)_read.Length - _at + 1, "an answer's headers", deadline);
         }
 
-        string head = Encoding.Latin1.GetString(Unread()[..end]);
+        string section = Encoding.Latin1.GetString(Unread()[..end]);
         _at += end + 4;
-        return head;
+        return section;
     }
 
     private static (string Name, string Value) Header(string line)

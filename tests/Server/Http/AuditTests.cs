@@ -168,11 +168,11 @@ public sealed class AuditTests : IDisposable
     [Fact]
     public void Many_addresses_share_a_line()
     {
-        var limit = new RefusalLimit(_time, TimeSpan.FromSeconds(1));
+        var limit = new LogThrottle(_time, TimeSpan.FromSeconds(1));
         int admitted = Enumerable
-            .Range(0, 3 * RefusalLimit.MaxAddresses)
+            .Range(0, 3 * LogThrottle.MaxAddresses)
             .Count(i => limit.ShouldLog(new IPAddress(i + 1), out _));
-        Assert.Equal(RefusalLimit.MaxAddresses + 1, admitted);
+        Assert.Equal(LogThrottle.MaxAddresses + 1, admitted);
         Assert.False(limit.ShouldLog(new IPAddress(1), out _));
         _time.AdvanceSeconds(1);
         Assert.True(limit.ShouldLog(new IPAddress(1), out int suppressed));

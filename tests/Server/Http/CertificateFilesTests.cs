@@ -132,7 +132,7 @@ public sealed class CertificateFilesTests : IDisposable
         File.WriteAllText(_server.Certificate.Path, next.Certificate);
         Check(files);
         Assert.Equal(before, files.Current.TargetCertificate.SerialNumber);
-        Assert.False(files.IsOutdated);
+        Assert.False(files.HasReloadFailed);
 
         File.WriteAllText(_server.Key.Path, next.Key);
         Check(files);
@@ -173,7 +173,7 @@ public sealed class CertificateFilesTests : IDisposable
         Check(files);
         Check(files);
         Assert.Same(before, files.Current);
-        Assert.True(files.IsOutdated);
+        Assert.True(files.HasReloadFailed);
         string warning = Assert.Single(files.Warnings);
         Assert.Contains(reason, warning, StringComparison.Ordinal);
         Assert.EndsWith("; the previous content stays in use", warning, StringComparison.Ordinal);
@@ -189,7 +189,7 @@ public sealed class CertificateFilesTests : IDisposable
 
         Check(files);
         Check(files);
-        Assert.False(files.IsOutdated);
+        Assert.False(files.HasReloadFailed);
         Assert.Empty(files.Warnings);
     }
 

@@ -19,7 +19,7 @@ public sealed class ChangesTests : IAsyncLifetime
     public async Task InitializeAsync() =>
         _server = await TestServer.StartAsync(options =>
         {
-            options.MaxChangeStreams = 2;
+            options.MaxWatchers = 2;
             options.ChangeHeartbeat = TimeSpan.FromMilliseconds(200);
             options.ChangeSourceTimeout = TimeSpan.FromSeconds(2);
         });

@@ -12,7 +12,7 @@ public sealed class CollectionTests
     // The last page number, the seed, the height and the number of items. Each item is a key and a value.
     private const string Hash = "\0\0\0\u0001\u0005hasha\u0002<\"";
     private const string List = "\0\0\0\u0002\0\u0001a\0\u0002<\"";
-    private const string Root = "application/vnd.diststore.list; length=9000; tree=1.2.1";
+    private const string PagedList = "application/vnd.diststore.list; length=9000; tree=1.2.1";
 
     [Theory]
     [InlineData("hash", Hash, "*/*", "hash", Hash)]
@@ -50,26 +50,26 @@ public sealed class CollectionTests
         );
 
     [Theory]
-    [InlineData("PUT", "/v1/kv/k", Root, "")]
+    [InlineData("PUT", "/v1/kv/k", PagedList, "")]
     [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.hash", Hash)]
     [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.list", Hash)]
     [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.set", Hash)]
     [InlineData("PUT", "/v1/kv/k", "application/vnd.diststore.zset; a=b", Hash)]
     [InlineData("PUT", "/v1/kv/k", "Application/Vnd.Diststore.Stream", Hash)]
-    [InlineData("POST", "/k", Root, "")]
-    [InlineData("POST", "/local/k", Root, "")]
+    [InlineData("POST", "/k", PagedList, "")]
+    [InlineData("POST", "/local/k", PagedList, "")]
     [InlineData(
         "POST",
         "/v1/transaction",
         "application/json",
-        $$"""{"operations":[{"put":"k","value":"","contentType":"{{Root}}"}]}"""
+        $$"""{"operations":[{"put":"k","value":"","contentType":"{{PagedList}}"}]}"""
     )]
     [InlineData(
         "POST",
         "/",
         "multipart/form-data; boundary=b",
         "--b\r\nContent-Disposition: form-data; name=key\r\n\r\nk\r\n"
-            + $"--b\r\nContent-Disposition: form-data; name=value\r\nContent-Type: {Root}\r\n\r\nv\r\n--b--\r\n"
+            + $"--b\r\nContent-Disposition: form-data; name=value\r\nContent-Type: {PagedList}\r\n\r\nv\r\n--b--\r\n"
     )]
     public async Task No_client_can_write_a_collection(string method, string target, string type, string body)
     {
@@ -91,7 +91,7 @@ public sealed class CollectionTests
     [InlineData("POST", "/v1/read", "Content-Type: application/json\r\n", """{"keys":["none","jobs"]}""")]
     public async Task A_read_of_a_paged_key_is_refused(string method, string target, string headers, string body)
     {
-        await using TestServer server = await StartWithRootAsync();
+        await using TestServer server = await StartWithPagedListAsync();
         server.Store.LocalOnly["jobs"] = server.Store.Replicated["jobs"];
         var description = new Description((await server.SendAsync("GET", "/openapi/v1.json")).Body);
 
@@ -110,13 +110,13 @@ public sealed class CollectionTests
     [InlineData("/v1/changes?live=false&values=false", false)]
     public async Task Listings_and_changes_have_an_error_in_the_place_of_the_value(string target, bool wantsValues)
     {
-        await using TestServer server = await StartWithRootAsync();
+        await using TestServer server = await StartWithPagedListAsync();
 
         string body = await server.Client.GetStringAsync(new Uri(target, UriKind.Relative));
 
         using var json = JsonDocument.Parse(body.Split('\n')[0]);
         JsonElement entry = json.RootElement.TryGetProperty("keys", out JsonElement keys) ? keys[0] : json.RootElement;
-        Assert.Equal(Root, entry.GetProperty("contentType").GetString());
+        Assert.Equal(PagedList, entry.GetProperty("contentType").GetString());
         Assert.False(entry.TryGetProperty("value", out _));
         Assert.Equal(wantsValues, entry.TryGetProperty("valueError", out _));
     }
@@ -128,7 +128,7 @@ public sealed class CollectionTests
     [InlineData("DELETE", "", 204, null)]
     public async Task Requests_without_the_value_work(string method, string query, int status, string? treeAfter)
     {
-        await using TestServer server = await StartWithRootAsync();
+        await using TestServer server = await StartWithPagedListAsync();
 
         Assert.Equal(status, (await server.SendAsync(method, $"/v1/kv/jobs{query}")).Status);
         Assert.Equal(treeAfter, server.Store.Replicated.GetValueOrDefault("jobs")?.Format.Tree);
@@ -137,7 +137,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task A_paged_key_does_not_equal_an_empty_value()
     {
-        await using TestServer server = await StartWithRootAsync();
+        await using TestServer server = await StartWithPagedListAsync();
         const string Body = """{"conditions":[{"key":"jobs","value":""}],"operations":[{"delete":"jobs"}]}""";
 
         Answer answer = await server.SendAsync("POST", "/v1/transaction", "Content-Type: application/json\r\n", Body);
@@ -145,7 +145,7 @@ public sealed class CollectionTests
         Assert.Equal(412, answer.Status);
     }
 
-    private static async Task<TestServer> StartWithRootAsync()
+    private static async Task<TestServer> StartWithPagedListAsync()
     {
         TestServer server = await TestServer.StartAsync();
         var format = new ValueFormat((byte)ValueKind.List, ContentType: null, Tree: "1.2.1", Length: 9000);

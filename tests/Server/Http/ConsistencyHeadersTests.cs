@@ -47,12 +47,12 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
     [InlineData("Cache-Control: max-stale,max-age=5", "age<=5 stale+any")]
     [InlineData("Cache-Control: only-if-cached", "here")]
     [InlineData("Cache-Control: only-if-cached, max-stale", "stale+any here")]
-    [InlineData("Cache-Control: no-store", "no-copy")]
+    [InlineData("Cache-Control: no-store", "no-store")]
     [InlineData(
         "Cache-Control: no-store\r\nCache-Control: ,max-age=3 ,\r\nCache-Control: no-cache",
-        "strong age<=3 no-copy"
+        "strong age<=3 no-store"
     )]
-    [InlineData("Cache-Control: only-if-cached=1, no-store=\"a,b\"", "here no-copy")]
+    [InlineData("Cache-Control: only-if-cached=1, no-store=\"a,b\"", "here no-store")]
     // Unknown directives, and those without effect.
     [InlineData(
         "Cache-Control: min-fresh=5, no-transform, s-maxage=1, foo, bar=\"no-cache, max-age=0\", private=\"max-stale\"",
@@ -63,7 +63,7 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
     [InlineData("Cache-Control: max-age", "age<=0")]
     [InlineData("Cache-Control: max-age=", "age<=0")]
     [InlineData("Cache-Control: max-age=\"\"", "age<=0")]
-    [InlineData("Cache-Control: max-age=x, no-store", "age<=0 no-copy")]
+    [InlineData("Cache-Control: max-age=x, no-store", "age<=0 no-store")]
     [InlineData("Cache-Control: max-age=-1", "age<=0")]
     [InlineData("Cache-Control: max-age=1.5", "age<=0")]
     [InlineData("Cache-Control: max-stale=", "")]
@@ -104,7 +104,7 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
     [InlineData("consistency=strong", "", "strong")]
     [InlineData("consistency=bounded", "", "")]
     [InlineData("consistency=bounded", "Cache-Control: no-cache", "strong")]
-    [InlineData("consistency=strong", "Cache-Control: max-age=5, no-store", "strong age<=5 no-copy")]
+    [InlineData("consistency=strong", "Cache-Control: max-age=5, no-store", "strong age<=5 no-store")]
     [InlineData("%63onsistency=stron%67&", "Diststore-Min-Sequence: 3", "strong min=3")]
     public async Task The_query_sets_the_consistency(string query, string headers, string expected)
     {
@@ -214,7 +214,7 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
 
         if (asked.NoStore)
         {
-            yield return "no-copy";
+            yield return "no-store";
         }
 
         if (asked.MinSequence != 0)

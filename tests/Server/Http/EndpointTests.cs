@@ -77,7 +77,7 @@ public sealed class EndpointTests : IAsyncLifetime
             .Where(static one => one.Method != "HEAD")
             .Select(static one => $"{one.Method} {one.Path} {RolePolicies.Of(one.Endpoint)}");
         Assert.Equal(
-            AccessMatrix.Cases.Select(static row => $"{row.Route} {row.Role}").Distinct().Order(),
+            AccessMatrix.Cases.Select(static access => $"{access.Route} {access.Role}").Distinct().Order(),
             mapped.Order()
         );
     }

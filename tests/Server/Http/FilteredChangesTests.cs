@@ -192,7 +192,7 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     public async Task Only_watchers_with_the_same_filter_and_format_share_a_read()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new HttpScheduler(2), NullLogger.Instance, CancellationToken.None);
+        var feed = new ChangeFeed(store, new ClientScheduler(2), NullLogger.Instance, CancellationToken.None);
         var query = new ChangesQuery(ResumeToken.Start, Deadline, ChangeFilter.OfPrefix("a"));
         Task<FeedPage>[] reads =
         [

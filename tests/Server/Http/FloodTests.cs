@@ -25,7 +25,7 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(static options => options.MaxBytesInFlight = BudgetBytes, _time);
+        _server = await TestServer.StartAsync(static options => options.MaxClientMemory = BudgetBytes, _time);
         _heapBefore = GC.GetTotalMemory(forceFullCollection: true);
     }
 

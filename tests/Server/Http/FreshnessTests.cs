@@ -228,7 +228,7 @@ public sealed class FreshnessTests : IAsyncLifetime
         {
             NodeHeaders.Set(answer, read);
             return ConsistencyHeaders.TryRead(request, target, ReadScope.Replicated, out ReadOptions asked, out _)
-                && asked.AcceptsAnyCopy;
+                && asked.AcceptsAnyAge;
         }
     }
 

@@ -19,7 +19,7 @@ public sealed class FullBudgetTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync(
-            options => (options.MaxValueBytes, options.MaxBytesInFlight) = (Unit, 8 * Unit),
+            options => (options.MaxValueBytes, options.MaxClientMemory) = (Unit, 8 * Unit),
             _time
         );
         _memory = _server.Services.GetRequiredService<MemoryBudget>();

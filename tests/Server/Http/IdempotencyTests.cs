@@ -61,7 +61,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
             Key + $"Idempotency-Position: {Guid.NewGuid():N}-7\r\n"
         );
         Assert.Equal((409, 409), (first.Status, foreign.Status));
-        Assert.Contains("outdated-position", first.Body, StringComparison.Ordinal);
+        Assert.Contains("position-expired", first.Body, StringComparison.Ordinal);
 
         string position = first.Header("Idempotency-Position")!;
         Answer done = await _server.SendAsync(
@@ -88,9 +88,14 @@ public sealed class IdempotencyTests : IAsyncLifetime
         );
 
     [Fact]
-    public async Task Without_the_header_a_client_never_gets_outdated_position()
+    public async Task Without_the_header_a_client_never_gets_position_expired()
     {
-        _server.Store.Write = new WriteResult(WriteOutcome.Outdated, default, "a", Committed: new(Guid.NewGuid(), 1));
+        _server.Store.Write = new WriteResult(
+            WriteOutcome.PositionExpired,
+            default,
+            "a",
+            Committed: new(Guid.NewGuid(), 1)
+        );
 
         Answer answer = await _server.SendAsync("DELETE", "/v1/kv/k", "Idempotency-Key: once\r\n");
 

@@ -24,7 +24,7 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync(
-            options => (options.MaxValueBytes, options.MaxBytesInFlight) = (2 * Unit, 8 * Unit),
+            options => (options.MaxValueBytes, options.MaxClientMemory) = (2 * Unit, 8 * Unit),
             _time
         );
         _memory = _server.Services.GetRequiredService<MemoryBudget>();
@@ -313,10 +313,10 @@ public sealed class InFlightTests : IAsyncLifetime
 
     private static async Task<int> ReadStatusAsync(Stream stream)
     {
-        byte[] head = new byte[12];
+        byte[] statusLine = new byte[12];
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(20));
-        await stream.ReadExactlyAsync(head, deadline.Token);
-        return int.Parse(head.AsSpan(9, 3), provider: null);
+        await stream.ReadExactlyAsync(statusLine, deadline.Token);
+        return int.Parse(statusLine.AsSpan(9, 3), provider: null);
     }
 
     private static async Task<bool> IsClosedAsync(Stream stream)

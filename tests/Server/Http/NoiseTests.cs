@@ -260,7 +260,7 @@ public sealed class NoiseTests(ITestOutputHelper output)
                 new string('v', MaxValueBytes + 1)
             ),
             Gen.Frequency((8, BodyKind.Length), (2, BodyKind.Chunks), (1, BodyKind.None)),
-            Gen.Int[0, 19], // one in so many has no host, another no token
+            Gen.Int[0, 19], // one in so many has no host, another no access token
             static (start, version, headers, body, kind, lacks) =>
                 Bytes(
                     $"{start} {version}\r\n{(lacks == 0 ? "" : "Host: x\r\n")}{(lacks == 1 ? "" : "Authorization: Bearer t\r\n")}"

@@ -4,7 +4,7 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Http;
 
-/// <summary>A file of tokens in a folder of its own.</summary>
+/// <summary>A file of access tokens in a folder of its own.</summary>
 internal sealed class TokenFileFolder : IDisposable
 {
     private readonly TempDirectory _folder = new();

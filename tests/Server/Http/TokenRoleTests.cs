@@ -4,7 +4,7 @@ using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;
 
-/// <summary>Routes, the roles that they require, and the keys that a token's prefix allows.</summary>
+/// <summary>Routes, the roles that they require, and the keys that an access token's prefix allows.</summary>
 public sealed class TokenRoleTests : IAsyncLifetime
 {
     private readonly TokenFileFolder _folder = new(AccessMatrix.FileLines);

@@ -64,7 +64,7 @@ public sealed class WatchersTests
             Changes = 60;
         var time = new TestTime { HasSystemTimers = true };
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 16 << 20,
+            static options => options.MaxClientMemory = 16 << 20,
             time
         );
         byte[] value = new byte[1 << 20];
@@ -104,7 +104,7 @@ public sealed class WatchersTests
     public async Task An_empty_result_is_never_older_than_its_request()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new HttpScheduler(2), NullLogger.Instance, CancellationToken.None);
+        var feed = new ChangeFeed(store, new ClientScheduler(2), NullLogger.Instance, CancellationToken.None);
         var early = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var answer = new TaskCompletionSource<FeedPage?>();
         int asked = 0;

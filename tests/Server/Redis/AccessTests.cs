@@ -206,7 +206,7 @@ public sealed class AccessTests : IDisposable
             && (push == ">[invalidate [shop/a]]" ? true : throw new InvalidOperationException(push))
         );
 
-        // With another token, it would keep the channels of this one.
+        // With another access token, it would keep the channels of this one.
         await reader.WriteAsync(Wire.Encode("AUTH s"));
         await Eventually.TrueAsync(async () => await reader.ReadAsync() is null);
     }

@@ -15,7 +15,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>Evaluates batches of runs as the primary does, on a store that the test can damage.</summary>
+/// <summary>Evaluates batches of pipelines as the primary does, on a store that the test can damage.</summary>
 public sealed class BatchTests
 {
     private readonly TestTime _time = new();
@@ -28,19 +28,21 @@ public sealed class BatchTests
     private Message[] _messages = [];
 
     private IEnumerable<string> Pages =>
-        _entries.Values.Where(static row => !row.IsTombstone && InternalKeys.IsPage(row.Key)).Select(row => row.Key);
+        _entries
+            .Values.Where(static entry => !entry.IsTombstone && SystemKeys.IsPage(entry.Key))
+            .Select(entry => entry.Key);
 
     [Fact]
     public void Many_pushers_of_one_batch_log_each_page_once()
     {
         Fill("list");
 
-        WaitingWrite[] runs = Evaluate([.. Enumerable.Range(0, 50).Select(_ => Run("RPUSH list x"))]);
+        WaitingWrite[] pipelines = Evaluate([.. Enumerable.Range(0, 50).Select(_ => Pipeline("RPUSH list x"))]);
 
-        Assert.Equal(":250", ReplyOf(runs[^1]));
+        Assert.Equal(":250", ReplyOf(pipelines[^1]));
         Assert.Equal(_batch.Length, _batch.DistinctBy(static entry => entry.Key).Count());
-        Assert.All(runs, run =>
-            Assert.Equal(_entries["list"].Version, run.Evaluation!.Pipelines![0].Versions[0].Version)
+        Assert.All(pipelines, pipeline =>
+            Assert.Equal(_entries["list"].Version, pipeline.Evaluation!.Pipelines![0].Versions[0].Version)
         );
     }
 
@@ -49,46 +51,46 @@ public sealed class BatchTests
     [InlineData("SET list x")]
     [InlineData("LTRIM list 0 0")]
     [InlineData("EVAL redis.call('set','list','x') 0")]
-    public void The_pages_of_a_replaced_root_are_deleted(string command)
+    public void The_pages_of_a_replaced_tree_reference_are_deleted(string command)
     {
         Fill("list");
 
-        Evaluate(Run(command));
+        Evaluate(Pipeline(command));
 
         Assert.NotEmpty(Pages);
-        DoDueWork();
+        RunDeferredTasks();
         Assert.Empty(Pages);
     }
 
     [Fact]
-    public void A_tree_that_loses_its_root_within_its_first_batch_is_deleted()
+    public void A_tree_that_loses_its_reference_within_its_first_batch_is_deleted()
     {
-        Evaluate(Run(PushOfMany("list")), Run("DEL list"));
+        Evaluate(Pipeline(PushOfMany("list")), Pipeline("DEL list"));
 
-        DoDueWork();
+        RunDeferredTasks();
 
         Assert.Empty(Pages);
     }
 
     [Fact]
-    public void A_renamed_root_keeps_its_pages()
+    public void A_renamed_tree_reference_keeps_its_pages()
     {
         Fill("list");
 
-        Evaluate(Run("RENAME list other"), Run("SET list x"));
-        DoDueWork();
+        Evaluate(Pipeline("RENAME list other"), Pipeline("SET list x"));
+        RunDeferredTasks();
 
         Assert.Equal("$3 199", Ask("LINDEX other -1"));
     }
 
     [Fact]
-    public void A_write_of_HTTP_drops_a_root_but_cannot_forge_one()
+    public void A_write_of_HTTP_drops_a_tree_reference_but_cannot_forge_one()
     {
         Fill("list");
         string mediaType = KnownHeaders.MediaTypeOf(_entries["list"].Format);
 
         Evaluate(Transaction.Of(new Write("forged", [], mediaType)), Transaction.Of(new Write("list", [1])));
-        DoDueWork();
+        RunDeferredTasks();
 
         Assert.Equal("+string", Ask("TYPE forged"));
         Assert.Empty(Pages);
@@ -102,7 +104,7 @@ public sealed class BatchTests
 
         Assert.Equal($"-{Errors.DamagedCollection}", Ask("LRANGE list 0 -1"));
         Assert.Equal(":1", Ask("DEL list"));
-        DoDueWork();
+        RunDeferredTasks();
         Assert.Empty(Pages);
     }
 
@@ -147,10 +149,10 @@ public sealed class BatchTests
         Ask($"RPUSH list {element}");
         Ask("SET text x");
         _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
-        CommandRequest run = Run("GET text", "LPOP list");
-        Evaluate(run);
+        CommandRequest pipeline = Pipeline("GET text", "LPOP list");
+        Evaluate(pipeline);
 
-        PipelineResult replay = Evaluate(run)[0].Evaluation!.Pipelines![0];
+        PipelineResult replay = Evaluate(pipeline)[0].Evaluation!.Pipelines![0];
 
         Assert.Null(replay.Results[0].Reply);
         Assert.Contains(element, Encoding.ASCII.GetString(replay.Results[1].Reply!), StringComparison.Ordinal);
@@ -167,10 +169,10 @@ public sealed class BatchTests
     {
         Ask(fill);
         _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
-        CommandRequest run = Run($"EVAL redis.call({removal});return'e' 0");
-        Evaluate(run);
+        CommandRequest pipeline = Pipeline($"EVAL redis.call({removal});return'e' 0");
+        Evaluate(pipeline);
 
-        Assert.Equal("$1\r\ne\r\n"u8.ToArray(), Evaluate(run)[0].Evaluation!.Pipelines![0].Results[0].Reply);
+        Assert.Equal("$1\r\ne\r\n"u8.ToArray(), Evaluate(pipeline)[0].Evaluation!.Pipelines![0].Results[0].Reply);
     }
 
     [Fact]
@@ -179,38 +181,38 @@ public sealed class BatchTests
         Ask("RPUSH list x");
         _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsFull = true } };
 
-        Assert.Equal(WriteOutcome.Busy, Evaluate(Run("LPOP list"))[0].Evaluation!.Status);
+        Assert.Equal(WriteOutcome.Busy, Evaluate(Pipeline("LPOP list"))[0].Evaluation!.Status);
         Assert.Empty(_batch);
     }
 
     [Fact]
     public void A_repeated_script_publishes_once()
     {
-        CommandRequest run = Run("EVAL redis.call('publish','channel','text') 0");
+        CommandRequest pipeline = Pipeline("EVAL redis.call('publish','channel','text') 0");
 
-        Evaluate(run);
+        Evaluate(pipeline);
         Assert.Single(_messages);
 
-        Evaluate(run.As(Attempt.Repeat));
+        Evaluate(pipeline.As(Attempt.Repeat));
         Assert.Empty(_messages);
     }
 
     [Fact]
     public void A_script_is_not_run_after_an_unknown_outcome_and_its_first_attempt_is_stopped()
     {
-        CommandRequest run = Run("EVAL redis.call('set','key','x') 0");
+        CommandRequest pipeline = Pipeline("EVAL redis.call('set','key','x') 0");
 
-        Assert.Empty(Evaluate(run.AfterUnknownOutcome())[0].Evaluation!.Pipelines!);
-        Assert.Empty(Evaluate(run)[0].Evaluation!.Pipelines!);
+        Assert.Empty(Evaluate(pipeline.AfterUnknownOutcome())[0].Evaluation!.Pipelines!);
+        Assert.Empty(Evaluate(pipeline)[0].Evaluation!.Pipelines!);
         Assert.DoesNotContain("key", _entries.Keys);
     }
 
     [Fact]
     public void The_result_names_the_undeclared_keys_that_a_script_has_changed()
     {
-        WaitingWrite run = Evaluate(Run("EVAL redis.call('mset','a','x','b','x') 1 a"))[0];
+        WaitingWrite pipeline = Evaluate(Pipeline("EVAL redis.call('mset','a','x','b','x') 1 a"))[0];
 
-        Assert.Equal(["b"], run.Evaluation!.Pipelines![0].Results[0].OtherKeys!);
+        Assert.Equal(["b"], pipeline.Evaluation!.Pipelines![0].Results[0].OtherKeys!);
     }
 
     [Fact]
@@ -249,27 +251,27 @@ public sealed class BatchTests
 
     private static string PushOfMany(string key) => $"RPUSH {key} {string.Join(' ', Enumerable.Range(0, 200))}";
 
-    private static string ReplyOf(WaitingWrite run) => run.Evaluation!.Pipelines![0].Results[0].Text();
+    private static string ReplyOf(WaitingWrite pipeline) => pipeline.Evaluation!.Pipelines![0].Results[0].Text();
 
-    private static ResumeTask ResumeOf(string key) => new(InternalKeys.TaskKindOf(key), InternalKeys.TaskIdOf(key));
+    private static ResumeTask ResumeOf(string key) => new(SystemKeys.TaskKindOf(key), SystemKeys.TaskIdOf(key));
 
     private string AddTask(TaskKind kind, string id, byte[] state)
     {
-        string key = InternalKeys.OfTask(kind, id);
+        string key = SystemKeys.OfTask(kind, id);
         _entries[key] = new Entry(key, state, Format: default, new LogPosition(1, 1), _time.GetUtcNow());
         return key;
     }
 
     private void Fill(string key) => Assert.Equal(":200", Ask(PushOfMany(key)));
 
-    private string Ask(string command) => ReplyOf(Evaluate(Run(command))[0]);
+    private string Ask(string command) => ReplyOf(Evaluate(Pipeline(command))[0]);
 
-    private CommandRequest Run(params string[] commands)
+    private CommandRequest Pipeline(params string[] commands)
     {
         _tokens++;
         byte[] hash = [_tokens, .. new byte[31]];
         var position = new CommittedPosition(Guid.Empty, Sequence: 0);
-        var token = new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash, TimeSpan.Zero, position);
+        var token = new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, TimeSpan.Zero, position);
         return new CommandRequest(
             [
                 [.. commands.Select(TestCommands.Parse)],
@@ -278,18 +280,18 @@ public sealed class BatchTests
         );
     }
 
-    private void DoDueWork()
+    private void RunDeferredTasks()
     {
         while (
-            _entries.Values.FirstOrDefault(static row =>
-                !row.IsTombstone && InternalKeys.TaskKindOf(row.Key) != TaskKind.None
+            _entries.Values.FirstOrDefault(static entry =>
+                !entry.IsTombstone && SystemKeys.TaskKindOf(entry.Key) != TaskKind.None
             )
-                is { } due
+                is { } task
         )
         {
             WaitingWrite step = Evaluate(
                 new CommandRequest([
-                    [ResumeOf(due.Key)],
+                    [ResumeOf(task.Key)],
                 ])
             )[0];
             Assert.Equal(CommandStatus.Ok, step.Evaluation!.Pipelines![0].Results[0].Status);
@@ -319,7 +321,10 @@ public sealed class BatchTests
         Dictionary<string, KeyState> states = writes
             .SelectMany(static write => write.Keys)
             .Distinct()
-            .ToDictionary(key => key, key => _entries.TryGetValue(key, out Entry? row) ? KeyState.Of(row) : default);
+            .ToDictionary(
+                key => key,
+                key => _entries.TryGetValue(key, out Entry? entry) ? KeyState.Of(entry) : default
+            );
 
         var keys = new KeySpace(states, _time.GetUtcNow(), _time, new Random(1))
         {
@@ -332,8 +337,8 @@ public sealed class BatchTests
             write.Evaluation = builder.Evaluate(write);
         }
 
-        List<WaitingWrite> runs = [.. writes.Where(static write => write.Evaluation is null)];
-        builder.Evaluate(runs, new PipelineEvaluator(keys, NewContext(), isTimed: true));
+        List<WaitingWrite> pipelines = [.. writes.Where(static write => write.Evaluation is null)];
+        builder.Evaluate(pipelines, new PipelineEvaluator(keys, NewContext(), isTimed: true));
         _batch = [.. builder.ToBatch()?.Entries ?? []];
         _messages = [.. keys.Messages];
         foreach (Entry entry in _batch)

@@ -154,7 +154,7 @@ public sealed class BlockingTests
         worker.Dispose();
 
         await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().Count == 1);
-        Assert.Equal(0, server.Backend.Waiters.Count);
+        Assert.Equal(0, server.RedisServices.Waiters.Count);
         Assert.Equal([":1", ":0"], await client.SendAsync("RPUSH k a", "EXISTS taken later"));
     }
 
@@ -164,15 +164,15 @@ public sealed class BlockingTests
         var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
-            OnWrite = async run =>
+            OnWrite = async request =>
             {
-                time.AdvanceSeconds(IsAttempt(run) ? 2 : 0);
-                return await node.WriteAsync(run);
+                time.AdvanceSeconds(IsAttempt(request) ? 2 : 0);
+                return await node.WriteAsync(request);
             },
         });
         using Wire client = await server.ConnectAsync();
 
-        // This pop has no receipt, whose timers would need the clock to move.
+        // This pop needs no ack, whose timers would need the clock to move.
         Assert.Equal([":1", "a"], await client.SendAsync("RPUSH k a", "BRPOPLPUSH k other 1"));
     }
 
@@ -183,11 +183,11 @@ public sealed class BlockingTests
     {
         await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
-            OnWrite = async run =>
+            OnWrite = async request =>
             {
-                if (!IsAttempt(run) || ++_attempts > refusals)
+                if (!IsAttempt(request) || ++_attempts > refusals)
                 {
-                    return await node.WriteAsync(run);
+                    return await node.WriteAsync(request);
                 }
 
                 _time.Advance(ClusterCalls.MaxWait);
@@ -211,31 +211,31 @@ public sealed class BlockingTests
 
         await server.DisposeAsync();
         Assert.Null(await worker.ReadAsync());
-        Assert.Empty(await server.ReceiptsAsync());
+        Assert.Empty(await server.UnackedPopsAsync());
     }
 
-    internal static bool IsAttempt(CommandRequest run) =>
-        run.Commands.Any(static command => command is ClientCommand { AttemptId: not null });
+    internal static bool IsAttempt(CommandRequest request) =>
+        request.Commands.Any(static command => command is ClientCommand { AttemptId: not null });
 
     private static async Task<Wire> BlockAsync(TestServer server, string command)
     {
-        int blockedBefore = server.Backend.Waiters.Count;
+        int blockedBefore = server.RedisServices.Waiters.Count;
         Wire worker = await server.ConnectAsync();
         await worker.WriteAsync(Wire.Encode(command));
-        await Eventually.TrueAsync(() => server.Backend.Waiters.Count > blockedBefore);
+        await Eventually.TrueAsync(() => server.RedisServices.Waiters.Count > blockedBefore);
         return worker;
     }
 
     private Task<TestServer> StartAsync() => TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
             OnPoll = request => _arePollsLost ? default : node.GetInvalidationsAsync(request),
-            OnWrite = async run =>
+            OnWrite = async request =>
             {
                 Interlocked.Add(
                     ref _attempts,
-                    run.Commands.Count(static command => command is ClientCommand { AttemptId: not null })
+                    request.Commands.Count(static command => command is ClientCommand { AttemptId: not null })
                 );
-                return await node.WriteAsync(run);
+                return await node.WriteAsync(request);
             },
         });
 }

@@ -99,14 +99,14 @@ public sealed class BoundsTests
     }
 
     [Fact]
-    public async Task What_does_not_fit_into_a_batch_becomes_the_next_run()
+    public async Task What_does_not_fit_into_a_batch_becomes_the_next_pipeline()
     {
         var done = new List<int>();
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
-            OnWrite = async run =>
+            OnWrite = async request =>
             {
-                WriteResult result = await node.WriteAsync(run);
+                WriteResult result = await node.WriteAsync(request);
                 done.Add(result.Pipelines![0].Results.Length);
                 return result;
             },
@@ -125,12 +125,12 @@ public sealed class BoundsTests
     public async Task Clients_that_do_not_read_or_send_half_commands_stay_within_the_memory_limit()
     {
         const long Limit = 16 * MiB;
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxBytesInFlight = Limit);
+        await using TestServer server = await TestServer.StartAsync(static options => options.MaxClientMemory = Limit);
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"SET large {new string('x', MiB)}", "SET small 1");
         Wire[] hostile = await Task.WhenAll(
-            Enumerable.Range(0, 40).Select(_ => server.ConnectAsync(readsCopies: true))
+            Enumerable.Range(0, 40).Select(_ => server.ConnectAsync(usesLocalCache: true))
         );
         string reads = string.Concat(Enumerable.Repeat(Wire.Encode("GET large"), 100)),
             half = Wire.Encode($"SET a {Largest}")[..MiB];

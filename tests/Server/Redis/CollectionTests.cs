@@ -6,8 +6,8 @@ using Diststore.Tests.Common.Redis;
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>
-/// The behavior of lists, hashes, sets and sorted sets that <see cref="ComparisonTests"/> cannot show: chance, cursors,
-/// limits and pages.
+/// The behavior of lists, hashes, sets and sorted sets that <see cref="ComparisonTests"/> cannot show: randomness,
+/// cursors, limits and pages.
 /// </summary>
 public sealed class CollectionTests
 {

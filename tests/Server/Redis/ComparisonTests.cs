@@ -28,7 +28,7 @@ public sealed class ComparisonTests
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
-        using Wire ours = await server.ConnectAsync(readsCopies: protocol == 3);
+        using Wire ours = await server.ConnectAsync(usesLocalCache: protocol == 3);
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
         var random = new Random(protocol + pageBytes);
@@ -69,7 +69,7 @@ public sealed class ComparisonTests
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
         await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
-        using Wire ours = await server.ConnectAsync(readsCopies: protocol == 3);
+        using Wire ours = await server.ConnectAsync(usesLocalCache: protocol == 3);
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
         bool isRedis72 = (await theirs.AskAsync("INFO server")).Contains("version:7.2", StringComparison.Ordinal);
@@ -105,13 +105,13 @@ public sealed class ComparisonTests
     {
         IEnumerable<string> drawn = RandomCommands.Forms.SelectMany(static form => form.Split(' ')[0].Split(':', '|'));
         IEnumerable<string> all = DataCommands
-            .Table.All.SelectMany(static row => row.Subcommands?.All ?? [row])
-            .OfType<CommandInfo>()
-            .Where(static info =>
-                info.Evaluate is not null && !info.Has(CommandFlags.Script) && info.Keys != KeySpec.None
+            .Table.All.SelectMany(static spec => spec.Subcommands?.All ?? [spec])
+            .OfType<DataCommandSpec>()
+            .Where(static spec =>
+                spec.Evaluate is not null && !spec.Has(CommandFlags.Script) && spec.Keys != KeySpec.None
             )
-            .Where(static info => info.BlocksWith is null) // a draw would wait on an empty key
-            .Select(static info => info.Name.Split('|')[0]);
+            .Where(static spec => spec.BlocksWith is null) // a draw would wait on an empty key
+            .Select(static spec => spec.Name.Split('|')[0]);
 
         // These two describe how a value is stored, which differs from Redis.
         Assert.Equal(["memory", "object"], all.Except(drawn, StringComparer.OrdinalIgnoreCase).Order());
@@ -174,10 +174,10 @@ public sealed class ComparisonTests
     // Counts for each key how often it was paged, and a single entry after the next pipeline.
     private sealed class Crossings
     {
-        private readonly List<string> _unpagedAgain = [];
+        private readonly List<string> _inlineAgain = [];
         private HashSet<string> _paged = [];
 
-        public int CountOf(string key) => _unpagedAgain.Count(other => other == key);
+        public int CountOf(string key) => _inlineAgain.Count(other => other == key);
 
         public async Task ObserveAsync(TestServer server)
         {
@@ -188,7 +188,7 @@ public sealed class ComparisonTests
                 static key => key.Format.Tree is not null,
                 static key => key.Key
             );
-            _unpagedAgain.AddRange(byPaged[false].Where(_paged.Contains));
+            _inlineAgain.AddRange(byPaged[false].Where(_paged.Contains));
             _paged = [.. byPaged[true]];
         }
     }

@@ -22,7 +22,7 @@ public sealed class DeferredTaskTests
             usual with
             {
                 DataMaxBytes = 320_000,
-                CacheGroups = [1],
+                EvictableDatabases = [1],
             }
         );
         using Wire client = await server.ConnectAsync();
@@ -101,7 +101,7 @@ public sealed class DeferredTaskTests
 
         await Eventually.TrueAsync(async () => await server.KeysAsync() is ["jobs"]);
         Assert.Equal(Damaged, server.Log.AllOf(TaskFailed).Length);
-        Assert.Equal(Damaged, (await server.ReceiptsAsync()).Length);
+        Assert.Equal(Damaged, (await server.UnackedPopsAsync()).Length);
         server.Log.TakeErrors();
     }
 
@@ -128,11 +128,11 @@ public sealed class DeferredTaskTests
             }
 
             backlogs |= 1 << (int)kind;
-            string prefix = kind == TaskKind.None ? "key" : InternalKeys.OfTask(kind, "");
-            IEnumerable<Entry> due = Enumerable
+            string prefix = kind == TaskKind.None ? "key" : SystemKeys.OfTask(kind, "");
+            IEnumerable<Entry> dueTasks = Enumerable
                 .Range(0, limit)
                 .Select(i => new Entry($"{prefix}{i}", [], Format: default, Version: default, now));
-            return new ValueTask<IReadOnlyList<EntryHead>>([.. due.Select(EntryHead.Of)]);
+            return new ValueTask<IReadOnlyList<EntryHeader>>([.. dueTasks.Select(EntryHeader.Of)]);
         }
     }
 

@@ -7,13 +7,13 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>A cluster without a node, whose clock stands still. It only opens links for messages.</summary>
+/// <summary>A cluster without a node, whose clock stands still. It only opens broker sessions.</summary>
 internal sealed class FakeCluster : IDiststore, IMessageBus
 {
     public FakeCluster() =>
-        Backend = new Backend(this, new TestTime(), Random.Shared, NullLogger.Instance, Command.MaxBytes);
+        RedisServices = new RedisServices(this, new TestTime(), Random.Shared, NullLogger.Instance, Command.MaxBytes);
 
-    public Backend Backend { get; }
+    public RedisServices RedisServices { get; }
 
     public bool HasLostPrimary { get; set; }
 
@@ -28,7 +28,7 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 
     public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
 
-    /// <summary>Opens a link, whose first poll never ends.</summary>
+    /// <summary>Opens a broker session, whose first poll never ends.</summary>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
         request.Kind == MessageRequestKind.Join
             ? new(new MessageReply(MessageOutcome.Done))

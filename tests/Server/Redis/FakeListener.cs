@@ -13,11 +13,11 @@ internal sealed class FakeListener : IClient
     private Failure? _failure; // of the last command
     private bool _isAborted;
 
-    public FakeListener(Backend backend)
+    public FakeListener(RedisServices services)
     {
         var address = new IPEndPoint(IPAddress.Loopback, 6379);
         var peer = new Peer(address, address, Disconnect: () => _isAborted = true, CancellationToken.None);
-        Session = new Session(backend, this, peer, readsCopies: false);
+        Session = new Session(services, this, peer, usesLocalCache: false);
         Session.Replies.Protocol = 3;
         _dispatcher = new Dispatcher(Session);
     }

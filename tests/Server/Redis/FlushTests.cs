@@ -24,14 +24,14 @@ public sealed class FlushTests
         await using TestServer server = await TestServer.StartAsync(
             store: node => new SlowStore(node)
             {
-                OnWrite = async run =>
+                OnWrite = async request =>
                 {
-                    if (run.Pipelines[0][0].AllKeys is [string first, ..])
+                    if (request.Pipelines[0][0].AllKeys is [string first, ..])
                     {
                         await node.WriteAsync(new Write(first, [2], null));
                     }
 
-                    return await node.WriteAsync(run);
+                    return await node.WriteAsync(request);
                 },
             },
             allowsFlush: true
@@ -71,7 +71,7 @@ public sealed class FlushTests
         const int MaxBytes = 16 << 20;
         var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = MaxBytes,
+            static options => options.MaxClientMemory = MaxBytes,
             portTime: time,
             store: node => new SlowStore(node)
             {
@@ -117,9 +117,9 @@ public sealed class FlushTests
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             // Only the first delete succeeds.
-            OnWrite = async run =>
-                run.Pipelines[0][0].AllKeys is [] || reached.TrySetResult() || gate.Task.IsCompleted
-                    ? await node.WriteAsync(run)
+            OnWrite = async request =>
+                request.Pipelines[0][0].AllKeys is [] || reached.TrySetResult() || gate.Task.IsCompleted
+                    ? await node.WriteAsync(request)
                     : new WriteResult(WriteOutcome.Busy, default, "", "busy"),
         });
         await FillAsync(server.Node, "redis/1/", 0, 2 * Page);
@@ -139,21 +139,21 @@ public sealed class FlushTests
     [Theory]
     [InlineData("SET 00000 old", 1)] // an earlier write of the client
     [InlineData("PING", 3)] // the second page of the flush
-    public async Task A_run_with_an_unknown_outcome_does_nothing_after_the_flush(string before, int lostRun)
+    public async Task A_pipeline_with_an_unknown_outcome_does_nothing_after_the_flush(string before, int lostRequest)
     {
         var time = new TestTime { Runs = true };
         CommandRequest? late = null;
-        int runs = 0;
+        int requests = 0;
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
-            OnWrite = async run =>
+            OnWrite = async request =>
             {
-                if (++runs != lostRun)
+                if (++requests != lostRequest)
                 {
-                    return await node.WriteAsync(run);
+                    return await node.WriteAsync(request);
                 }
 
-                late = run;
+                late = request;
                 time.Advance(ClusterCalls.MaxWait);
                 return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
             },

@@ -31,7 +31,7 @@ public sealed class ForgedCommandTests
         ["a session command"] = new ClientCommand(["PING"u8.ToArray()], Keys: []),
         ["null for the keys"] = Set with { Keys = null! },
         ["too few keys"] = Set with { Keys = [] },
-        ["a system key"] = Set with { Keys = [InternalKeys.PagesOf("1")] },
+        ["a system key"] = Set with { Keys = [SystemKeys.PagesOf("1")] },
         ["a write as a read"] = Set with { Flags = Set.Flags & ~CommandFlags.Write },
         ["a write that evades the quota"] = Set with { Flags = Set.Flags & ~CommandFlags.Grows },
         ["heavy work as light work"] = Parse("SUNION a b") with { Flags = CommandFlags.ReadsValues },
@@ -47,7 +47,7 @@ public sealed class ForgedCommandTests
         ["a task of the primary"] = new ResumeTask(TaskKind.DropTree, "1"),
         ["an extension without an id"] = new ExtendPop(null!),
         ["an ack without an id"] = new AckPop(null!),
-        ["a flush of system keys"] = new DeleteKeys([InternalKeys.PagesOf("1")]),
+        ["a flush of system keys"] = new DeleteKeys([SystemKeys.PagesOf("1")]),
         ["no immediate reply"] = new ImmediateReply(null!),
     };
 

@@ -11,13 +11,13 @@ public sealed class ListenerBoundsTests
     private const int NamesIn64MiB = (64 << 20) / NameBytes;
     private const int NamesIn256KiB = (256 << 10) / NameBytes;
 
-    private readonly Backend _backend = new FakeCluster().Backend;
+    private readonly RedisServices _services = new FakeCluster().RedisServices;
 
     [Fact]
     public async Task Beyond_64_MiB_of_channels_a_subscription_is_refused_until_another_one_ends()
     {
-        FakeListener greedy = new(_backend),
-            other = new(_backend);
+        FakeListener greedy = new(_services),
+            other = new(_services);
         foreach (string[] channels in Names(0, NamesIn64MiB).Chunk(1000))
         {
             Assert.Null(await greedy.ExecuteAsync($"SUBSCRIBE {string.Join(' ', channels)}"));
@@ -26,7 +26,7 @@ public sealed class ListenerBoundsTests
         Assert.Equal("OOM this process has too many subscriptions", await other.ExecuteAsync($"SUBSCRIBE {Name(0)}"));
         await greedy.ExecuteAsync($"UNSUBSCRIBE {Name(1)}");
 
-        var next = new FakeListener(_backend);
+        var next = new FakeListener(_services);
         Assert.Null(await next.ExecuteAsync($"SUBSCRIBE {Name(0)}"));
         Assert.Equal((false, true, false), (greedy.IsDisconnected, other.IsDisconnected, next.IsDisconnected));
     }
@@ -34,17 +34,17 @@ public sealed class ListenerBoundsTests
     [Fact]
     public async Task Beyond_64_MiB_of_tracked_keys_the_client_with_the_most_drops_all()
     {
-        FakeListener greedy = new(_backend),
-            modest = new(_backend);
+        FakeListener greedy = new(_services),
+            modest = new(_services);
         await Task.WhenAll(greedy.ExecuteAsync("CLIENT TRACKING ON"), modest.ExecuteAsync("CLIENT TRACKING ON"));
-        _backend.Tracker.Track(modest.Session.Tracking!, [Name(0)]);
-        _backend.Tracker.Track(greedy.Session.Tracking!, Names(1, NamesIn64MiB - 1));
+        _services.Tracker.Track(modest.Session.Tracking!, [Name(0)]);
+        _services.Tracker.Track(greedy.Session.Tracking!, Names(1, NamesIn64MiB - 1));
         Assert.Equal("", greedy.TakePushes());
 
-        _backend.Tracker.Track(modest.Session.Tracking!, [Name(1)]);
+        _services.Tracker.Track(modest.Session.Tracking!, [Name(1)]);
         Assert.Equal((">2 $10 invalidate _", ""), (greedy.TakePushes(), modest.TakePushes()));
 
-        _backend.Tracker.OnWritten([Name(0), Name(1)]);
+        _services.Tracker.OnWritten([Name(0), Name(1)]);
         Assert.Equal(
             ("", $"{InvalidationOf(Name(0))} {InvalidationOf(Name(1))}"),
             (greedy.TakePushes(), modest.TakePushes())
@@ -54,9 +54,9 @@ public sealed class ListenerBoundsTests
     [Fact]
     public async Task Beyond_256_KiB_of_tracked_prefixes_a_command_is_refused_and_adds_none()
     {
-        FakeListener greedy = new(_backend),
-            refused = new(_backend),
-            next = new(_backend);
+        FakeListener greedy = new(_services),
+            refused = new(_services),
+            next = new(_services);
         foreach (string prefix in Names(0, NamesIn256KiB - 1))
         {
             Assert.Null(await greedy.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {prefix}"));
@@ -71,8 +71,8 @@ public sealed class ListenerBoundsTests
     [Fact]
     public async Task A_command_that_is_refused_for_its_prefixes_does_not_redirect_the_invalidations()
     {
-        FakeListener client = new(_backend),
-            subscriber = new(_backend);
+        FakeListener client = new(_services),
+            subscriber = new(_services);
         await subscriber.ExecuteAsync($"SUBSCRIBE {KeyTracker.Channel}");
         foreach (string prefix in Names(0, NamesIn256KiB))
         {
@@ -95,7 +95,7 @@ public sealed class ListenerBoundsTests
     [InlineData("UNSUBSCRIBE")]
     public async Task A_client_is_disconnected_if_there_is_no_memory_for_its_confirmations(string command)
     {
-        var client = new FakeListener(_backend);
+        var client = new FakeListener(_services);
         string channels = string.Join(' ', Names(0, 100));
         await client.ExecuteAsync($"SUBSCRIBE {channels}");
         client.MaxReplyBytes = channels.Length;

@@ -10,7 +10,7 @@ public sealed class LostPrimaryTests
     [InlineData(3, "+PONG")]
     public async Task Only_a_subscriber_gets_the_usual_reply_to_PING(int protocol, string usual)
     {
-        var client = new FakeListener(_cluster.Backend);
+        var client = new FakeListener(_cluster.RedisServices);
         await client.AskAsync($"HELLO {protocol}");
         await client.AskAsync("SUBSCRIBE channel");
         _cluster.HasLostPrimary = true;

@@ -8,7 +8,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>PUBLISH and SUBSCRIBE in one process, and what happens if its link to the primary fails.</summary>
+/// <summary>PUBLISH and SUBSCRIBE in one process, and what happens if its broker session fails.</summary>
 public sealed class MessageTests
 {
     [Fact]

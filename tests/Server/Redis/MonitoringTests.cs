@@ -21,7 +21,7 @@ public sealed class MonitoringTests
             settings with
             {
                 DataMaxBytes = 5 << 20,
-                CacheGroups = [3],
+                EvictableDatabases = [3],
             }
         );
         using Wire client = await server.ConnectAsync();
@@ -163,15 +163,15 @@ public sealed class MonitoringTests
     [Fact]
     public async Task The_slow_log_keeps_the_beginnings_of_the_latest_commands()
     {
-        Backend backend = new FakeCluster().Backend;
-        var client = new FakeListener(backend);
+        RedisServices services = new FakeCluster().RedisServices;
+        var client = new FakeListener(services);
         byte[] value = Encoding.ASCII.GetBytes(new string('v', 10_000));
         var command = new ClientCommand(["RPUSH"u8.ToArray(), .. Enumerable.Repeat(value, 1000)], Keys: []);
 
         for (int i = 0; i < 200; i++)
         {
-            backend.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime);
-            backend.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime / 2);
+            services.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime);
+            services.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime / 2);
         }
 
         Assert.Equal($":{SlowLog.MaxEntries}", await client.AskAsync("SLOWLOG LEN"));

@@ -31,8 +31,8 @@ public sealed class MultiTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         IEnumerable<string> commands = SessionCommands
-            .Table.All.SelectMany(static row => row.Subcommands?.All ?? [])
-            .Where(static row => row.Arity is > 0 or < -2)
+            .Table.All.SelectMany(static spec => spec.Subcommands?.All ?? [])
+            .Where(static spec => spec.Arity is > 0 or < -2)
             .Select(WithWrongArity);
 
         foreach (string command in commands.Append("XGROUP CREATE x g"))
@@ -46,9 +46,9 @@ public sealed class MultiTests
         Assert.Empty(await server.KeysAsync());
     }
 
-    private static string WithWrongArity(CommandRow row)
+    private static string WithWrongArity(CommandSpec spec)
     {
-        int count = row.Arity > 0 ? row.Arity + 1 : -row.Arity - 1;
-        return string.Join(' ', row.Name.Split('|').Concat(Enumerable.Repeat("x", count - 2)));
+        int count = spec.Arity > 0 ? spec.Arity + 1 : -spec.Arity - 1;
+        return string.Join(' ', spec.Name.Split('|').Concat(Enumerable.Repeat("x", count - 2)));
     }
 }

@@ -18,7 +18,7 @@ public sealed class PageTreeTests
 
     private readonly KeySpace _keys;
     private int _maxHeight;
-    private int _dueSteps;
+    private int _deferredSteps;
 
     public PageTreeTests()
     {
@@ -122,7 +122,7 @@ public sealed class PageTreeTests
         }
 
         Assert.InRange(_maxHeight, 4, 20);
-        Assert.NotEqual(0, _dueSteps);
+        Assert.NotEqual(0, _deferredSteps);
     }
 
     [Theory]
@@ -141,7 +141,7 @@ public sealed class PageTreeTests
         {
             Collection collection = Open(ValueKind.SortedSet);
             var set = new SortedSet(collection);
-            staleSteps += collection.HasStaleRows ? 1 : 0;
+            staleSteps += collection.HasStaleIndexItems ? 1 : 0;
             for (int changes = random.Next(1, 8); changes > 0; changes--)
             {
                 string name = random.Next(4) == 0 ? formerNames[random.Next(formerNames.Count)] : DrawText(random);
@@ -180,7 +180,7 @@ public sealed class PageTreeTests
                 );
                 Assert.Equal(model.Count(member => member.Score <= 0), set.RankOf(0, includesEqual: true));
                 CheckPages(ValueKind.SortedSet);
-                Assert.False(Open(ValueKind.SortedSet).HasStaleRows);
+                Assert.False(Open(ValueKind.SortedSet).HasStaleIndexItems);
             }
         }
 
@@ -214,21 +214,21 @@ public sealed class PageTreeTests
         return Collection.Open(_keys, Key, kind, PageBytes);
     }
 
-    // Does all due work. Then the stored pages of the key's tree must be exactly those that its top pages reach.
+    // Runs all deferred tasks. Then the key's stored pages must be exactly those that its root pages reach.
     private void CheckPages(ValueKind kind)
     {
         var engine = new CommandEngine(PageBytes);
         while (FindTask() is { } key)
         {
             _keys.BeginCommand(Command.MaxBytes);
-            var task = new DeferredTask(InternalKeys.TaskKindOf(key), InternalKeys.TaskIdOf(key), _keys.ValueOf(key)!);
+            var task = new DeferredTask(SystemKeys.TaskKindOf(key), SystemKeys.TaskIdOf(key), _keys.ValueOf(key)!);
             _keys.DeleteExisting(key);
             if (engine.Resume(task, _keys, NullLogger.Instance) is { } next)
             {
                 _keys.Defer(task with { State = next });
             }
 
-            _dueSteps++;
+            _deferredSteps++;
         }
 
         Collection collection = Open(kind);
@@ -241,19 +241,19 @@ public sealed class PageTreeTests
         for (int tree = 0; tree < CollectionValues.TreeCountOf(kind); tree++)
         {
             var pages = new StoredPages(collection, tree);
-            Page top = pages.ReadTop().Page;
-            _maxHeight = Math.Max(_maxHeight, top.Height);
-            reached.AddRange(PagesBelow(pages, top).Select(page => StoredPages.KeyOf(treeId, tree, page.Number)));
+            Page root = pages.ReadRoot().Page;
+            _maxHeight = Math.Max(_maxHeight, root.Height);
+            reached.AddRange(PagesBelow(pages, root).Select(page => StoredPages.KeyOf(treeId, tree, page.Number)));
         }
 
-        HeadPage stored = _keys.Scan(InternalKeys.PagesOf(treeId), after: null, maxKeys: 1);
-        Assert.Equal(reached.Order(StringComparer.Ordinal), stored.Heads.Select(static head => head.Key));
+        HeaderPage stored = _keys.Scan(SystemKeys.PagesOf(treeId), after: null, maxKeys: 1);
+        Assert.Equal(reached.Order(StringComparer.Ordinal), stored.Headers.Select(static header => header.Key));
 
         string? FindTask()
         {
             _keys.Commit();
             return _keys.Stored.Keys.FirstOrDefault(key =>
-                InternalKeys.TaskKindOf(key) != TaskKind.None && _keys.Stored[key].Live is not null
+                SystemKeys.TaskKindOf(key) != TaskKind.None && _keys.Stored[key].Live is not null
             );
         }
     }

@@ -61,7 +61,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
 
         await Eventually.TrueAsync(() =>
         {
-            _time.FireAll(TimeSpan.FromMilliseconds(100)); // the time for which confirmations are collected
+            _time.FireAll(TimeSpan.FromMilliseconds(100)); // the time for which acks are collected
             return _server.Stored.State.ShortIdempotencyBytes < 1000;
         });
 
@@ -74,7 +74,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_client_that_has_published_waits_until_the_subscribers_have_the_message()
     {
-        Guid link = (await ExchangeAsync(new MessageRequest(MessageRequestKind.Join))).Link;
+        Guid brokerSession = (await ExchangeAsync(new MessageRequest(MessageRequestKind.Join))).BrokerSession;
         var earlier = new TaskCompletionSource<WriteResult>();
         _nextResult = earlier.Task;
         _ = SendAsync("SET earlier 1");
@@ -87,7 +87,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
         Assert.Equal(2, _writes.Last().Pipelines.Length);
         await Eventually.TrueAsync(() => !_drains.IsEmpty || publisher.IsCompleted);
         Assert.Equal("+OK", await SendAsync("SET later 1"));
-        var poll = new MessageRequest(MessageRequestKind.Poll, link);
+        var poll = new MessageRequest(MessageRequestKind.Poll, brokerSession);
         Assert.Single((await ExchangeAsync(poll)).Messages!);
         Assert.False(publisher.IsCompleted || _drains.Single().IsCompleted);
 

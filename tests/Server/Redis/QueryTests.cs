@@ -79,11 +79,11 @@ public sealed class QueryTests : IAsyncLifetime
     [InlineData(false, "PING")]
     [InlineData(true, "PING")]
     [InlineData(false, "INCR n")]
-    public async Task A_long_read_of_a_small_value_runs_only_on_a_query_thread(bool readsCopies, string before)
+    public async Task A_long_read_of_a_small_value_runs_only_on_a_query_thread(bool usesLocalCache, string before)
     {
         await SendAsync($"SADD s {new string('x', 100)}");
         _levels[0].Close();
-        using Wire client = await _server.ConnectAsync(readsCopies);
+        using Wire client = await _server.ConnectAsync(usesLocalCache);
 
         Task<string[]> replies = client.SendAsync(before, $"SRANDMEMBER s -{long.MaxValue}");
         await Eventually.TrueAsync(() => _levels[0].Arrived > 0 || replies.IsCompleted);

@@ -9,7 +9,7 @@ namespace Diststore.Server.Tests.Redis;
 /// <c>1:</c> or <c>2:</c> returns elements or pairs in any order. The keys l0, h0, s0, z0 and x0 are never replaced, so
 /// they cross the size of a page only by gaining and losing elements. All scores in x0 are 0.
 /// </remarks>
-/// <param name="random">The source of chance.</param>
+/// <param name="random">The random number generator.</param>
 /// <param name="members">The number of different members.</param>
 /// <param name="longShare">The share of the members that are longer than the keys of inner pages.</param>
 internal sealed class RandomCommands(Random random, int members, double longShare)

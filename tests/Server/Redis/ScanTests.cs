@@ -18,7 +18,7 @@ public sealed class ScanTests
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire first = await server.ConnectAsync();
-        using Wire second = await server.ConnectAsync(readsCopies: true);
+        using Wire second = await server.ConnectAsync(usesLocalCache: true);
         await first.AskAsync($"MSET {Pairs(2500)}");
         string script = Wire.Quote(
             "local page = redis.call('scan', tonumber(ARGV[1])) return {tostring(tonumber(page[1]) + 0.0), page[2]}"
@@ -89,9 +89,9 @@ public sealed class ScanTests
 
         object? OnResult(object?[] arguments, object? result)
         {
-            if (result is HeadPage scanned)
+            if (result is HeaderPage scanned)
             {
-                read.UnionWith(scanned.Heads.Select(static header => header.Key));
+                read.UnionWith(scanned.Headers.Select(static header => header.Key));
             }
 
             return result is IKeyReader snapshot ? Spy.On(snapshot, OnResult) : result;

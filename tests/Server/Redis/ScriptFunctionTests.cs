@@ -128,7 +128,7 @@ public sealed class ScriptFunctionTests
     }
 
     [Fact]
-    public void Chance_comes_from_the_key_space()
+    public void Random_numbers_come_from_the_key_space()
     {
         const string Script = "return math.random(1e9)";
 
@@ -254,8 +254,8 @@ public sealed class ScriptFunctionTests
         var command = new ClientCommand(arguments, [], Scope: new KeyScope(0, ""));
         Dictionary<string, KeyState> emptyLists = new()
         {
-            [InternalKeys.ScriptPrefix + "recent"] = default,
-            [InternalKeys.ScriptPrefix + "loaded"] = default,
+            [SystemKeys.ScriptPrefix + "recent"] = default,
+            [SystemKeys.ScriptPrefix + "loaded"] = default,
         };
         var keys = new KeySpace(emptyLists, default, time ?? new TestTime(), new Random(seed))
         {

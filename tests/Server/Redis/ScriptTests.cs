@@ -66,7 +66,7 @@ public sealed class ScriptTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         List<string> others = [];
-        foreach (CommandRow command in SessionCommands.Table.All.Except(DataCommands.Table.All))
+        foreach (CommandSpec command in SessionCommands.Table.All.Except(DataCommands.Table.All))
         {
             string arguments = string.Concat(Enumerable.Repeat(" 0", Math.Abs(command.Arity) - 1));
             string reply = await AskInTimeAsync(
@@ -96,7 +96,7 @@ public sealed class ScriptTests
             Assert.DoesNotContain("internal error", reply, StringComparison.Ordinal);
         }
 
-        Assert.All(keys.Commit(), static entry => Assert.True(InternalKeys.IsInternal(entry.Key)));
+        Assert.All(keys.Commit(), static entry => Assert.True(SystemKeys.IsSystem(entry.Key)));
         Assert.Equal(":1\r\n", Run(Count));
 
         string Run(string script)
@@ -168,9 +168,9 @@ public sealed class ScriptTests
         int attempts = 0;
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
-            OnWrite = async run =>
+            OnWrite = async request =>
             {
-                WriteResult result = await node.WriteAsync(run);
+                WriteResult result = await node.WriteAsync(request);
                 attempts++;
                 return attempts == 1 ? new WriteResult(WriteOutcome.Unknown, default, "", "lost") : result;
             },

@@ -23,7 +23,7 @@ public sealed class SentinelTests
     private SlowStore _store = null!;
 
     [Fact]
-    public async Task The_first_question_elects_and_a_node_without_an_address_names_that_of_the_connection()
+    public async Task The_first_query_elects_and_a_node_without_an_address_names_that_of_the_connection()
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
@@ -37,10 +37,10 @@ public sealed class SentinelTests
     [Theory]
     [InlineData(2, "", false)]
     [InlineData(3, "%", true)]
-    public async Task Both_ports_name_the_primary_and_the_other_nodes(int protocol, string map, bool readsCopies)
+    public async Task Both_ports_name_the_primary_and_the_other_nodes(int protocol, string map, bool usesLocalCache)
     {
         await using TestServer server = await StartAsync(AtSecond);
-        using Wire client = await server.ConnectAsync(readsCopies);
+        using Wire client = await server.ConnectAsync(usesLocalCache);
         await client.AskAsync($"HELLO {protocol}");
 
         Assert.Equal(
@@ -104,12 +104,12 @@ public sealed class SentinelTests
     [Fact]
     public async Task A_subscriber_of_events_needs_no_primary_and_outlasts_the_other_subscribers()
     {
-        var linkEnds = new TaskCompletionSource<MessageReply>();
+        var brokerSessionEnds = new TaskCompletionSource<MessageReply>();
         int requests = 0;
         await using TestServer server = await StartAsync(AtSecond, onExchange: _ =>
             Interlocked.Increment(ref requests) == 1
                 ? Task.FromResult(new MessageReply(MessageOutcome.Done))
-                : linkEnds.Task
+                : brokerSessionEnds.Task
         );
         using Wire switches = await server.ConnectAsync();
         using Wire states = await server.ConnectAsync();
@@ -119,7 +119,7 @@ public sealed class SentinelTests
         Assert.Equal(0, requests);
         await mixed.SendAsync(AskMaster, "SUBSCRIBE +switch-master", "SUBSCRIBE news");
 
-        linkEnds.SetResult(new MessageReply(MessageOutcome.Gap));
+        brokerSessionEnds.SetResult(new MessageReply(MessageOutcome.Gap));
         Assert.Null(await mixed.ReadAsync());
         _store.Locations = AtSecond with { Primary = null };
 
@@ -161,10 +161,10 @@ public sealed class SentinelTests
         );
         using Wire greedy = await server.ConnectAsync();
         using Wire shop = await server.ConnectAsync();
-        string[] questions = [.. Enumerable.Range(0, 100).Select(static i => $"SENTINEL master name-{i}")];
-        await greedy.SendAsync(["AUTH r", .. questions]);
+        string[] queries = [.. Enumerable.Range(0, 100).Select(static i => $"SENTINEL master name-{i}")];
+        await greedy.SendAsync(["AUTH r", .. queries]);
         await shop.SendAsync("AUTH s", AskMaster, "SUBSCRIBE +switch-master", "SUBSCRIBE -sdown");
-        await greedy.SendAsync(questions);
+        await greedy.SendAsync(queries);
 
         _store.Locations = AtSecond with { Primary = null };
 
@@ -202,9 +202,9 @@ public sealed class SentinelTests
     {
         await using TestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
-        using Wire copies = await server.ConnectAsync(readsCopies: true);
+        using Wire cacheClient = await server.ConnectAsync(usesLocalCache: true);
         using Wire subscriber = await server.ConnectAsync();
-        await Task.WhenAll(client.AskAsync("PING"), copies.AskAsync("PING"));
+        await Task.WhenAll(client.AskAsync("PING"), cacheClient.AskAsync("PING"));
         await subscriber.SendAsync("SUBSCRIBE +sdown", "SUBSCRIBE -sdown");
 
         _store.Locations = AtSecond with { IsPrimaryLost = true };
@@ -224,7 +224,7 @@ public sealed class SentinelTests
         _store.Locations = AtSecond;
         Assert.Equal("[message -sdown master mymaster 10.0.0.2 6380]", await subscriber.ReadAsync());
         Assert.Equal("+PONG", await later.AskAsync("PING"));
-        Assert.Equal("+PONG", await copies.AskAsync("PING"));
+        Assert.Equal("+PONG", await cacheClient.AskAsync("PING"));
     }
 
     [Fact]
@@ -261,8 +261,8 @@ public sealed class SentinelTests
     public async Task A_gateway_names_itself_while_it_reaches_a_primary()
     {
         var gateway = new FakeCluster();
-        gateway.Backend.Announcer.StartOnce(new Uri("redis://[fd00::1]:6379"));
-        var client = new FakeListener(gateway.Backend);
+        gateway.RedisServices.Announcer.StartOnce(new Uri("redis://[fd00::1]:6379"));
+        var client = new FakeListener(gateway.RedisServices);
         Assert.Equal("*2 $7 fd00::1 $4 6379", await client.AskAsync(AskMaster));
 
         gateway.HasLostPrimary = true;

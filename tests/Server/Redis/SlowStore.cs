@@ -20,7 +20,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
 
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
-    /// <summary>Gets all runs but those that only fetch a position.</summary>
+    /// <summary>Gets all requests but those that only fetch a position.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; init; }
 
     public Func<CommandRequest, Task<QueryResult>>? OnQuery { get; init; }

@@ -25,7 +25,7 @@ public sealed class StreamTests
 
         byte[] value = _stored["s"].Value!;
         string zeroId = "10" + new string('0', 32);
-        Assert.Equal(new ValueFormat(Type: 5, ContentType: null, Length: 1), _stored["s"].Head!.Format);
+        Assert.Equal(new ValueFormat(Type: 5, ContentType: null, Length: 1), _stored["s"].Header!.Format);
         Assert.Equal(
             "00000001"
                 + "1000000000000000010000000000000002"
@@ -118,25 +118,25 @@ public sealed class StreamTests
         At(1, "XADD s 5 f v");
         ClientCommand first = TestCommands.Parse("XREAD BLOCK 0 STREAMS s none $ $") with { AttemptId = "attempt" };
 
-        byte[][] next = NothingFound.Read(Evaluate(2, first))!;
+        byte[][] next = WouldBlockReply.Read(Evaluate(2, first))!;
 
         Assert.Equal("XREAD BLOCK 0 STREAMS s none 5-0 0-0", string.Join(' ', next.Select(Encoding.ASCII.GetString)));
         At(3, "SET s text");
-        Assert.NotNull(NothingFound.Read(Evaluate(4, first with { Arguments = next, HasWaited = true })));
+        Assert.NotNull(WouldBlockReply.Read(Evaluate(4, first with { Arguments = next, HasWaited = true })));
     }
 
     [Fact]
     public void An_approximate_trim_removes_whole_hundreds_so_most_additions_write_only_the_last_leaf()
     {
-        List<int> writtenRows = [];
+        List<int> writtenEntries = [];
         for (int i = 1; i <= 2000; i++)
         {
             At(i, "XADD s MAXLEN ~ 555 * event completed jobId 12345");
-            writtenRows.Add(_written.Length);
+            writtenEntries.Add(_written.Length);
         }
 
-        // The root, the top page and the leaf. A split or a trim writes more.
-        Assert.InRange(writtenRows[1000..].Count(static rows => rows == 3), 950, 1000);
+        // The tree reference, the root page and the leaf. A split or a trim writes more.
+        Assert.InRange(writtenEntries[1000..].Count(static count => count == 3), 950, 1000);
         Assert.Equal(":600", At(2000, "XLEN s"));
         Assert.Equal(":30", At(2000, "XTRIM s MAXLEN ~ 444 LIMIT 30"));
         Assert.Equal(":70", At(2000, "XTRIM s MAXLEN ~ 444"));

@@ -12,7 +12,7 @@ internal static class TestCommands
     public static ClientCommand Parse(string text)
     {
         byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes);
-        var info = (CommandInfo)DataCommands.Table.Find(arguments)!;
+        var info = (DataCommandSpec)DataCommands.Table.Find(arguments)!;
         Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
         KeyScope? scope = info.Has(CommandFlags.Scans) ? new KeyScope(Database: 0, AllowedPrefix: "") : null;
         return info.ToCommand(arguments, keys, protocol: 2, scope);

@@ -35,7 +35,7 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
 
     public IServiceProvider Services => app.Services;
 
-    public Backend Backend => Services.GetRequiredService<Backend>();
+    public RedisServices RedisServices => Services.GetRequiredService<RedisServices>();
 
     /// <summary>The port for the newest values.</summary>
     public int Port => new Uri(app.Urls.First()).Port;
@@ -81,11 +81,11 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         builder.Logging.AddProvider(log);
         builder.Services.AddSingleton(portTime ?? time);
         builder.Services.AddDiststoreHttp(configure);
-        foreach (bool readsCopies in (bool[])[false, true])
+        foreach (bool usesLocalCache in (bool[])[false, true])
         {
             var port = new RedisPort(
                 new IPEndPoint(IPAddress.Loopback, 0),
-                readsCopies,
+                usesLocalCache,
                 certificates,
                 requiresTls,
                 announced
@@ -98,8 +98,8 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         return new TestServer(app, node, memory, log);
     }
 
-    public Task<Wire> ConnectAsync(bool readsCopies = false) =>
-        Wire.ConnectAsync(new Uri(app.Urls.ElementAt(readsCopies ? 1 : 0)).Port);
+    public Task<Wire> ConnectAsync(bool usesLocalCache = false) =>
+        Wire.ConnectAsync(new Uri(app.Urls.ElementAt(usesLocalCache ? 1 : 0)).Port);
 
     /// <summary>Returns the stored keys.</summary>
     public async Task<string[]> KeysAsync() =>
@@ -109,11 +109,11 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
             ),
         ];
 
-    /// <summary>Returns the ids of the stored receipts.</summary>
-    public async Task<string[]> ReceiptsAsync()
+    /// <summary>Returns the ids of the stored unacked pops.</summary>
+    public async Task<string[]> UnackedPopsAsync()
     {
-        var scan = new HeadScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
-        return [.. (await stored.ScanHeadsAsync(scan)).Heads.Select(row => row.Key[scan.Prefix.Length..])];
+        var scan = new HeaderScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
+        return [.. (await stored.ScanHeadersAsync(scan)).Headers.Select(header => header.Key[scan.Prefix.Length..])];
     }
 
     /// <summary>Runs a command in database 0 as another process would, so the ports know nothing of it.</summary>
@@ -125,7 +125,7 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
                 [
                     [command],
                 ],
-                MaxBytes: Backend.MaxValueBytes
+                MaxBytes: RedisServices.MaxValueBytes
             )
         );
         CommandResult evaluated = result.Pipelines![0].Results[0];

@@ -159,7 +159,7 @@ public sealed class TrackingTests
     // The first write elects the masters. Tracking begins after its invalidation.
     private async Task<Wire> TrackAsync(TestServer server)
     {
-        Wire client = await server.ConnectAsync(readsCopies: true);
+        Wire client = await server.ConnectAsync(usesLocalCache: true);
         Assert.Equal("+OK", (await client.SendAsync("SET first 1", "HELLO 3", "CLIENT TRACKING ON"))[^1]);
         await Eventually.TrueAsync(() => _hasPosition);
         return client;

@@ -42,7 +42,7 @@ public sealed class UnreadRepliesTests
     public async Task Beyond_the_memory_limit_such_a_pipeline_stalls_until_its_connection_is_closed()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 4 * MiB,
+            static options => options.MaxClientMemory = 4 * MiB,
             portTime: _time
         );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
@@ -59,7 +59,7 @@ public sealed class UnreadRepliesTests
 
         await Assert.ThrowsAsync<IOException>(() => writing);
         Assert.Equal(0, memory.ReservedBytes);
-        await Eventually.TrueAsync(() => server.Backend.Sessions.IsEmpty);
+        await Eventually.TrueAsync(() => server.RedisServices.Sessions.IsEmpty);
     }
 
     [Fact, Trait("Category", "long")]
@@ -68,9 +68,7 @@ public sealed class UnreadRepliesTests
         const int Clients = 41;
         const int ReplyBytes = 16_000_000;
         const int Budget = 32 * MiB;
-        await using TestServer server = await TestServer.StartAsync(static options =>
-            options.MaxBytesInFlight = Budget
-        );
+        await using TestServer server = await TestServer.StartAsync(static options => options.MaxClientMemory = Budget);
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire good = await server.ConnectAsync();
         string script = Wire.Quote(
@@ -87,7 +85,7 @@ public sealed class UnreadRepliesTests
         }
 
         // The sessions of all other replies have ended, so their memory is really free.
-        await Eventually.TrueAsync(() => server.Backend.Sessions.Count == 1 + (Budget / ReplyBytes));
+        await Eventually.TrueAsync(() => server.RedisServices.Sessions.Count == 1 + (Budget / ReplyBytes));
         Array.ForEach(hostile, static client => client.Dispose());
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
@@ -98,7 +96,7 @@ public sealed class UnreadRepliesTests
         const int Commands = 300;
         string value = new('x', 100_000);
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 8 * MiB,
+            static options => options.MaxClientMemory = 8 * MiB,
             portTime: _time
         );
         using Wire client = await ConnectWithSmallBuffersAsync(server);
@@ -145,7 +143,7 @@ public sealed class UnreadRepliesTests
         const int Clients = 20;
         const int BufferBytes = 400 * 1024; // of one connection, in the node and in the system
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = MiB,
+            static options => options.MaxClientMemory = MiB,
             portTime: _time
         );
         using Wire good = await server.ConnectAsync();
@@ -178,7 +176,7 @@ public sealed class UnreadRepliesTests
     [Fact]
     public async Task Replies_inside_a_transaction_count_against_the_memory_limit()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxBytesInFlight = MiB);
+        await using TestServer server = await TestServer.StartAsync(static options => options.MaxClientMemory = MiB);
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(["MULTI", .. Enumerable.Repeat("COMMAND", 200), "EXEC", "PING"]);
@@ -190,7 +188,7 @@ public sealed class UnreadRepliesTests
     public async Task A_message_reaches_all_subscribers_even_if_the_memory_suffices_only_for_a_few_at_once()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 4 * MiB,
+            static options => options.MaxClientMemory = 4 * MiB,
             portTime: _time
         );
         var subscribers = new List<Wire>();
@@ -214,7 +212,7 @@ public sealed class UnreadRepliesTests
     public async Task A_pipeline_that_has_met_the_memory_limit_goes_on_when_memory_is_free_again()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 64 * MiB,
+            static options => options.MaxClientMemory = 64 * MiB,
             portTime: _time
         );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();

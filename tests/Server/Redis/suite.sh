@@ -28,7 +28,7 @@ else
   start_silos "${options[@]}"
   curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
   until_complete 1 3
-  host=$(host_with copies)
+  host=$(host_with cache)
 fi
 
 # Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG may fail, and an unknown setting is 128.

@@ -24,7 +24,7 @@ public sealed class FormerIncarnationsTests
     {
         using var port = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         port.Bind(new IPEndPoint(IPAddress.Loopback, 0));
-        MetadataClient metadata = new LoneVoter(NullLoggerFactory.Instance).Metadata;
+        MetadataClient metadata = new StandaloneVoter(NullLoggerFactory.Instance).Metadata;
         var table = new MetadataMembershipTable(metadata, static () => Guid.Empty, CancellationToken.None);
         var row = new MembershipEntry
         {

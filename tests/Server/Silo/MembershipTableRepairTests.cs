@@ -12,7 +12,7 @@ namespace Diststore.Server.Tests.Silo;
 public sealed class MembershipTableRepairTests
 {
     private readonly IMembershipTable _table = new MetadataMembershipTable(
-        new LoneVoter(NullLoggerFactory.Instance).Metadata,
+        new StandaloneVoter(NullLoggerFactory.Instance).Metadata,
         static () => Guid.Empty,
         CancellationToken.None
     );

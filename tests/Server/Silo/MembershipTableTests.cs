@@ -99,15 +99,19 @@ public abstract class MembershipTableContract : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_sign_of_life_changes_no_tag()
+    public async Task IAmAlive_changes_no_tag()
     {
         MembershipEntry row = NewRow();
         await Table.InsertRowAsync(row, (await Table.ReadAllAsync()).Version.Next());
         MembershipTableData before = await Table.ReadAllAsync();
-        var sign = new MembershipEntry { SiloAddress = row.SiloAddress, IAmAliveTime = DateTime.UtcNow.AddMinutes(1) };
-        await Table.UpdateIAmAliveAsync(sign);
+        var iAmAlive = new MembershipEntry
+        {
+            SiloAddress = row.SiloAddress,
+            IAmAliveTime = DateTime.UtcNow.AddMinutes(1),
+        };
+        await Table.UpdateIAmAliveAsync(iAmAlive);
         MembershipTableData after = await Table.ReadAllAsync();
-        Assert.Equal(sign.IAmAliveTime, after.Members[0].Item1.IAmAliveTime);
+        Assert.Equal(iAmAlive.IAmAliveTime, after.Members[0].Item1.IAmAliveTime);
         Assert.Equal((before.Version, before.Members[0].Item2), (after.Version, after.Members[0].Item2));
     }
 
@@ -155,7 +159,7 @@ public sealed class LoneVoterMembershipTableTests : MembershipTableContract
     internal override Task<IMembershipTable> CreateAsync() =>
         Task.FromResult<IMembershipTable>(
             new MetadataMembershipTable(
-                new LoneVoter(NullLoggerFactory.Instance).Metadata,
+                new StandaloneVoter(NullLoggerFactory.Instance).Metadata,
                 static () => Guid.Empty,
                 CancellationToken.None
             )

@@ -74,8 +74,8 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
             Assert.Equal(1, Value(shown, "diststore_sequence_applied", node));
             Assert.True(Value(shown, "diststore_epoch", node) >= 2, "the first view has one master, the next one both");
             Assert.Equal(1, Value(shown, "diststore_store_entries", node));
-            Assert.Equal(0, Value(shown, "diststore_copies_entries", node));
-            Assert.Equal(0, Value(shown, "diststore_copies_size_bytes", node));
+            Assert.Equal(0, Value(shown, "diststore_cache_entries", node));
+            Assert.Equal(0, Value(shown, "diststore_cache_size_bytes", node));
         }
 
         string described = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/telemetry.md"));

@@ -79,7 +79,7 @@ public sealed class NodeStartTests(ITestOutputHelper output)
             $"Https:CertificateFile={files.Certificate.Path}",
             $"Https:KeyFile={files.Key.Path}",
         ];
-        await WithNodeAsync(new LoneCluster(NullLoggerFactory.Instance), ports, settings, async _ =>
+        await WithNodeAsync(new StandaloneCluster(NullLoggerFactory.Instance), ports, settings, async _ =>
         {
             IPEndPoint[] listening = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners();
             int[] onLoopback = [.. ports.Where(port => listening.Contains(new IPEndPoint(IPAddress.Loopback, port)))];

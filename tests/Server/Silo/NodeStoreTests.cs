@@ -27,7 +27,7 @@ public sealed class NodeStoreTests : IDisposable
 
         DataDirectory.Acquire(_folder.Path).Dispose(); // moves the store
         string kept = Directory.GetDirectories(Path.Combine(_folder.Path, QuarantineFolders.FolderName)).Single();
-        string obstacle = Directory.CreateDirectory(Path.Combine(kept, "diststore.keep.dbtmp")).FullName;
+        string obstacle = Directory.CreateDirectory(Path.Combine(kept, "diststore.quarantine.dbtmp")).FullName;
         Assert.Throws<StoreOpenException>(() =>
             new NodeStore(settings, NullLoggerFactory.Instance, EventRecorder.None)
         );

@@ -17,7 +17,7 @@ public sealed class RosterTests
 
     public RosterTests() =>
         _table = new(
-            new LoneVoter(NullLoggerFactory.Instance).Metadata,
+            new StandaloneVoter(NullLoggerFactory.Instance).Metadata,
             static () => Guid.Empty,
             CancellationToken.None,
             _roster
@@ -32,7 +32,7 @@ public sealed class RosterTests
     [InlineData("killed,left", false)]
     [InlineData("killed,joins", true)]
     [InlineData("left,killed", true)]
-    public async Task The_last_run_of_a_node_decides(string runs, bool isDown)
+    public async Task The_last_incarnation_of_a_node_decides(string runs, bool isDown)
     {
         foreach (string run in runs.Split(','))
         {

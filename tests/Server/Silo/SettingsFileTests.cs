@@ -73,9 +73,9 @@ public sealed class SettingsFileTests : IDisposable
                   "IdempotencyRetention": "01:00:00",
                   "ReplyTimeout": "00:00:00.5",
                 },
-                "Copies": { "MaxBytes": "128 MiB", "MaxStaleness": "00:00:02" },
+                "LocalCache": { "MaxBytes": "128 MiB", "MaxStaleness": "00:00:02" },
                 "Security": { "ClusterKey": "not-a-secret-0123", "AllowInsecure": true, "Tokens": "one,two" },
-                "Limits": { "MaxValueBytes": "1 MiB", "MaxConnections": 500, "MaxBytesInFlight": "64 MiB", "MaxStreams": 50 },
+                "Limits": { "MaxValueBytes": "1 MiB", "MaxConnections": 500, "MaxClientMemory": "64 MiB", "MaxWatchers": 50 },
               },
             }
             """
@@ -99,14 +99,14 @@ public sealed class SettingsFileTests : IDisposable
             RestartGrace = TimeSpan.FromMinutes(5),
             IdempotencyRetention = TimeSpan.FromHours(1),
             ReplyTimeout = TimeSpan.FromSeconds(0.5),
-            CopiesMaxBytes = 128 << 20,
+            LocalCacheMaxBytes = 128 << 20,
             MaxStaleness = TimeSpan.FromSeconds(2),
         };
         Assert.Equal(expected, actual);
         var http = new ServerOptions();
         node.ApplyTo(http);
         Assert.Equal((1 << 20, 500), (http.MaxValueBytes, http.MaxConnections));
-        Assert.Equal((64L << 20, 50), (http.MaxBytesInFlight, http.MaxChangeStreams));
+        Assert.Equal((64L << 20, 50), (http.MaxClientMemory, http.MaxWatchers));
         Assert.Equal(["not-a-secret-0123"], node.ClusterKeys);
     }
 

@@ -33,7 +33,7 @@ public sealed class SettingsTests
         );
         Assert.Equal(
             (4L << 20, 256L << 20, 1),
-            (node.Limits.MaxValueBytes.Bytes, node.Copies.MaxBytes.Bytes, node.Masters.MinInSync)
+            (node.Limits.MaxValueBytes.Bytes, node.LocalCache.MaxBytes.Bytes, node.Masters.MinInSync)
         );
         Assert.Equal((0L, 256L << 20), (node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes));
         Assert.Equal(Path.Combine(Environment.CurrentDirectory, "data", node.Node.Name), node.DataPath);
@@ -58,29 +58,29 @@ public sealed class SettingsTests
         SiloSettings node = Assert.Single(Read());
         Assert.Equal(
             (10_000, 256L << 20, 1000),
-            (node.Limits.MaxConnections, node.Limits.MaxBytesInFlight.Bytes, node.Limits.MaxStreams)
+            (node.Limits.MaxConnections, node.Limits.MaxClientMemory.Bytes, node.Limits.MaxWatchers)
         );
         Assert.Null(node.Http.AllowedHosts);
         SiloSettings other = Assert.Single(
             Read(
                 ("Limits:MaxConnections", "7"),
-                ("Limits:MaxBytesInFlight", "16 MiB"),
-                ("Limits:MaxStreams", "8"),
+                ("Limits:MaxClientMemory", "16 MiB"),
+                ("Limits:MaxWatchers", "8"),
                 ("Http:AllowedHosts", "a, [::1]")
             )
         );
         Assert.Equal(
             (7, 16L << 20, 8),
-            (other.Limits.MaxConnections, other.Limits.MaxBytesInFlight.Bytes, other.Limits.MaxStreams)
+            (other.Limits.MaxConnections, other.Limits.MaxClientMemory.Bytes, other.Limits.MaxWatchers)
         );
         Assert.Equal(["a", "[::1]"], other.Http.AllowedHosts);
         foreach (
             (string, string) wrong in new[]
             {
                 ("Limits:MaxConnections", "0"),
-                ("Limits:MaxBytesInFlight", "15 MiB"),
-                ("Limits:MaxBytesInFlight", "1 KiB"),
-                ("Limits:MaxStreams", "0"),
+                ("Limits:MaxClientMemory", "15 MiB"),
+                ("Limits:MaxClientMemory", "1 KiB"),
+                ("Limits:MaxWatchers", "0"),
                 ("Http:AllowedHosts", "a:80"),
                 ("Http:AllowedHosts", ""),
             }
@@ -116,8 +116,11 @@ public sealed class SettingsTests
     public void Only_the_databases_from_1_to_15_can_be_caches(string refused)
     {
         (string, string) quota = ("Data:MaxBytes", "1 GiB");
-        Assert.Equal([1, 15], Read(quota, ("Redis:CacheDatabases", "1, 15")).Single().ToNodeSettings().CacheGroups);
-        Assert.Throws<ConfigurationException>(() => Read(quota, ("Redis:CacheDatabases", refused)));
+        Assert.Equal(
+            [1, 15],
+            Read(quota, ("Redis:EvictableDatabases", "1, 15")).Single().ToNodeSettings().EvictableDatabases
+        );
+        Assert.Throws<ConfigurationException>(() => Read(quota, ("Redis:EvictableDatabases", refused)));
     }
 
     [Theory]
@@ -174,7 +177,7 @@ public sealed class SettingsTests
             Read(
                 ("NODE:name", "a"),
                 ("limits:maxvaluebytes", "1 MiB"),
-                ("Copies:MaxStaleness", "00:00:00.5"),
+                ("LocalCache:MaxStaleness", "00:00:00.5"),
                 ("Security:ClusterKey", "0123456789abcdef"),
                 ("Security:Tokens:0", "x"),
                 ("Security:Tokens:1", "y")
@@ -188,7 +191,7 @@ public sealed class SettingsTests
 
     [Theory]
     [InlineData("Http:Port", "abc", "is invalid. It takes a whole number from 0 to 65535.")]
-    [InlineData("limits:maxstreams", "99999999999", "It takes a whole number from 1 to")]
+    [InlineData("limits:maxwatchers", "99999999999", "It takes a whole number from 1 to")]
     [InlineData("Http:Port", "0", "on a gateway only")]
     [InlineData("Http:Port", "65536", "and 65535")]
     [InlineData("Http:Port", "", "is invalid")]
@@ -202,8 +205,8 @@ public sealed class SettingsTests
     [InlineData("Security:Tokens", ",", "bearer tokens")]
     [InlineData("Security:TokensFile", "", "does not exist")]
     [InlineData("Http:AllowedHosts", "a,,b", "hosts without a port")]
-    [InlineData("Copies:MaxStaleness", "50.00:00:00", "and 1.00:00:00")]
-    [InlineData("Copies:MaxStaleness", "1.00:00:01", "and 1.00:00:00")]
+    [InlineData("LocalCache:MaxStaleness", "50.00:00:00", "and 1.00:00:00")]
+    [InlineData("LocalCache:MaxStaleness", "1.00:00:01", "and 1.00:00:00")]
     [InlineData("Node:Address", "nowhere", "IPv4 address")]
     [InlineData("Node:Address", "0.0.0.0", "IPv4 address")]
     [InlineData("Node:Address", "1", "IPv4 address")]
@@ -213,7 +216,7 @@ public sealed class SettingsTests
     [InlineData("Cluster:Join", "a,b,c d", "1, 3 or 5 nodes")]
     [InlineData("Data:Path", "", "a directory")]
     [InlineData("Data:MaxBytes", "-1", "a size")]
-    [InlineData("Redis:CacheDatabases", "1", "needs Data:MaxBytes")]
+    [InlineData("Redis:EvictableDatabases", "1", "needs Data:MaxBytes")]
     [InlineData("Data:CacheBytes", "1 KiB", "between 1 MiB and 1024 GiB")]
     [InlineData("Multicast:Group", "10.1.1.1", "multicast address")]
     [InlineData("Multicast:Enabled", "yes", "is invalid. It takes true or false.")]
@@ -222,9 +225,9 @@ public sealed class SettingsTests
     [InlineData("Masters:Eligible", "false", "needs Cluster:Join")]
     [InlineData("Masters:ReplyTimeout", "5", "hh:mm:ss")]
     [InlineData("Masters:ReplyTimeout", "00:00:10", "and 00:00:04")]
-    [InlineData("Copies:MaxBytes", "1", "at least 1 MiB")]
-    [InlineData("Copies:MaxBytes", "0", "on a gateway only")]
-    [InlineData("Copies:MaxBytes", "99999999999 GiB", "a size")]
+    [InlineData("LocalCache:MaxBytes", "1", "at least 1 MiB")]
+    [InlineData("LocalCache:MaxBytes", "0", "on a gateway only")]
+    [InlineData("LocalCache:MaxBytes", "99999999999 GiB", "a size")]
     [InlineData("Limits:MaxValueBytes", "65 MiB", "and 64 MiB")]
     [InlineData("Security:Tokens", "a b", "bearer tokens")]
     [InlineData("Node:Nmae", "a", "There is no setting Diststore:Node:Nmae")]
@@ -261,7 +264,7 @@ public sealed class SettingsTests
         }
 
         Assert.All(["00:00:00.049", "1.00:00:00.001"], value =>
-            Assert.Throws<ConfigurationException>(() => Read(("Copies:MaxStaleness", value)))
+            Assert.Throws<ConfigurationException>(() => Read(("LocalCache:MaxStaleness", value)))
         );
     }
 

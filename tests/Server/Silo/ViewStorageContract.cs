@@ -56,7 +56,7 @@ public abstract class ViewStorageContract
         IViewStorage storage = await CreateAsync();
         MasterView view = View(3);
         var committed = new CommittedLog(
-            view.History,
+            view.Timeline,
             new LogPosition(3, 20),
             new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero)
         );
@@ -141,7 +141,7 @@ public sealed class LoneVoterViewStorageTests : ViewStorageContract
 {
     internal override Task<IViewStorage> CreateAsync() =>
         Task.FromResult<IViewStorage>(
-            new MetadataViewStorage(new LoneVoter(NullLoggerFactory.Instance).Metadata, TimeProvider.System)
+            new MetadataViewStorage(new StandaloneVoter(NullLoggerFactory.Instance).Metadata, TimeProvider.System)
         );
 }
 

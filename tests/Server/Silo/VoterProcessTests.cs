@@ -78,7 +78,7 @@ public sealed class VoterProcessTests
         {
             for (int i = 0; i < 20; i++)
             {
-                await voters.Register().GetSignsAsync();
+                await voters.Register().GetIAmAliveTableAsync();
                 Assert.True(Thread.CurrentThread.IsThreadPoolThread);
             }
         });
@@ -97,7 +97,7 @@ public sealed class VoterProcessTests
             stored.Tag,
             new byte[MetadataDocument.MaxBytes + 1]
         );
-        Assert.NotEqual(ChangeOutcome.Done, (await voters.Register().ChangeAsync(larger)).Outcome);
+        Assert.NotEqual(ProposalOutcome.Done, (await voters.Register().ChangeAsync(larger)).Outcome);
         Assert.Equal(stored.Tag, (await voters.Register(2).GetAsync()).View.Tag);
     }
 
@@ -146,7 +146,9 @@ public sealed class VoterProcessTests
         await PutAsync(voters.Register(2), "newer");
         await PutAsync(voters.Register(2), "new"); // with the counts that the first change led to
 
-        await voters.StopAsync(1); await voters.StopAsync(2); Restore(1);
+        await voters.StopAsync(1);
+        await voters.StopAsync(2);
+        Restore(1);
         await voters.StartAsync(2, joins: false);
         await FailsAsync(
             () => voters.JoinAsync(1, join),
@@ -277,7 +279,7 @@ public sealed class VoterProcessTests
                 await views.TryReplaceAsync(
                     await views.ReadAsync(),
                     view,
-                    new CommittedLog(view.History, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))
+                    new CommittedLog(view.Timeline, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))
                 )
             );
         MasterView old = ViewOf("old");
@@ -299,9 +301,7 @@ public sealed class VoterProcessTests
         Task joining = JoinAsync();
         for (int second = 0; since != "nothing" && !joining.IsCompleted; second++)
         {
-            await voters
-                .Register(1)
-                .ReportAliveAsync(new SignOfLife("old", DateTime.UnixEpoch.AddSeconds(second), live));
+            await voters.Register(1).ReportAliveAsync(new IAmAlive("old", DateTime.UnixEpoch.AddSeconds(second), live));
             await Task.Delay(TimeSpan.FromSeconds(1), TimeProvider.System); // live nodes report again and again
             if (since is "an election" or "a view in an empty register" && second == 2)
             {
@@ -432,10 +432,10 @@ public sealed class VoterProcessTests
     private static async Task PutAsync(MetadataClient register, string text)
     {
         Guid stored = (await register.GetAsync()).View.Tag;
-        ChangeReply reply = await register.ChangeAsync(
+        ProposalReply reply = await register.ChangeAsync(
             new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored, Encoding.UTF8.GetBytes(text))
         );
-        Assert.Equal(ChangeOutcome.Done, reply.Outcome);
+        Assert.Equal(ProposalOutcome.Done, reply.Outcome);
     }
 
     private static async Task<string> ReadAsync(MetadataClient register) =>

@@ -6,7 +6,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "diststore.labels" . | nindent 4 }}
   annotations:
-    # The volumes outlive the release, so the tokens for their data do too.
+    # The volumes outlive the release, so the access tokens for their data do too.
     helm.sh/resource-policy: keep
 data:
   {{- with lookup "v1" "Secret" .Release.Namespace $name }}

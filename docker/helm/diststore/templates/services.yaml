@@ -17,7 +17,7 @@ spec:
   ports:
     - {name: http, port: 8181, targetPort: http}
     - {name: redis, port: 6379, targetPort: redis}
-    - {name: redis-copies, port: 6380, targetPort: redis-copies}
+    - {name: redis-cache, port: 6380, targetPort: redis-cache}
 ---
 # Lists every pod, for the StatefulSet and for Prometheus.
 apiVersion: v1

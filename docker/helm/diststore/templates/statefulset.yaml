@@ -54,7 +54,7 @@ spec:
               value: {{ $name }}
             - name: Diststore__Redis__Port
               value: "6379"
-            - name: Diststore__Redis__CopiesPort
+            - name: Diststore__Redis__LocalCachePort
               value: "6380"
             - name: Diststore__Security__ClusterKeyFile
               value: /etc/diststore/secrets/cluster-key
@@ -81,12 +81,12 @@ spec:
           ports:
             - {name: http, containerPort: 8181}
             - {name: redis, containerPort: 6379}
-            - {name: redis-copies, containerPort: 6380}
+            - {name: redis-cache, containerPort: 6380}
             - {name: silo, containerPort: 11111}
             - {name: datagrams, containerPort: 11111, protocol: UDP}
             - {name: voter, containerPort: 12111}
             - {name: gateways, containerPort: 30000}
-          # The routes of /health need no token. A large store takes a while to open.
+          # The routes of /health need no access token. A large store takes a while to open.
           startupProbe:
             httpGet: {path: /health/live, port: http}
             periodSeconds: 1

@@ -17,10 +17,10 @@ public readonly record struct ChangeFilter(
     /// <summary>Selects one key.</summary>
     public static ChangeFilter OfKey(string key) => new(key, IsKey: true);
 
-    /// <summary>Returns whether the watcher receives changes of a key. Internal rows are never included.</summary>
+    /// <summary>Returns whether the watcher receives changes of a key. System keys are never included.</summary>
     public bool Matches(string key)
     {
-        if (InternalKeys.IsInternal(key))
+        if (SystemKeys.IsSystem(key))
         {
             return false;
         }

@@ -5,9 +5,9 @@ namespace Diststore.Core.Model.Entries;
 /// <para>
 /// A new watcher first reads all existing entries, from the beginning of the feed. This is its first pass. If a key
 /// that the watcher has received is deleted during that pass, the watcher must also receive the tombstone. The watcher
-/// does not need tombstones from before the pass. So the token carries <paramref name="SnapshotThrough"/>, the applied
-/// position when the pass began, until the watcher has reached that position. The pass can continue as long as no
-/// tombstone after that position was purged.
+/// does not need tombstones from before the pass. So the resume token carries <paramref name="SnapshotThrough"/>, the
+/// applied position when the pass began, until the watcher has reached that position. The pass can continue as long as
+/// no tombstone after that position was purged.
 /// </para>
 /// <para>
 /// The feed has only each key's latest change. So if a key has changed twice before a page is read, the page skips the
@@ -33,10 +33,10 @@ public readonly record struct ResumeToken(
     [property: Id(2)] LogPosition ReadAt = default
 )
 {
-    /// <summary>The token of a new watcher.</summary>
+    /// <summary>The resume token of a new watcher.</summary>
     public static ResumeToken Start => default;
 
-    /// <summary>True for the token of a new watcher.</summary>
+    /// <summary>True for the resume token of a new watcher.</summary>
     public bool IsStart => this == Start;
 
     /// <summary>
@@ -48,11 +48,11 @@ public readonly record struct ResumeToken(
     /// <summary>
     /// The latest position that the watcher has seen. If the primary's log lacks this position, the token is invalid.
     /// </summary>
-    public LogPosition HistoryBound => ReadAt == LogPosition.Zero ? CompactionBound : ReadAt;
+    public LogPosition TimelineBound => ReadAt == LogPosition.Zero ? CompactionBound : ReadAt;
 
     /// <summary>
-    /// Creates the token for a position in a page. The token includes <paramref name="snapshotThrough"/> only if that
-    /// is later than <paramref name="position"/>, and <paramref name="readAt"/> only if that is later than both.
+    /// Creates the resume token for a position in a page. The token includes <paramref name="snapshotThrough"/> only if
+    /// that is later than <paramref name="position"/>, and <paramref name="readAt"/> only if that is later than both.
     /// </summary>
     public static ResumeToken At(LogPosition position, LogPosition snapshotThrough, LogPosition readAt)
     {
@@ -70,7 +70,7 @@ public readonly record struct ResumeToken(
         return token;
     }
 
-    /// <summary>Creates the token of a watcher that has seen everything through a position.</summary>
+    /// <summary>Creates the resume token of a watcher that has seen everything through a position.</summary>
     public static implicit operator ResumeToken(LogPosition position) => new(position);
 
     /// <summary>Parses the exact format of <see cref="ToString"/>.</summary>
@@ -165,13 +165,13 @@ public enum ChangesOutcome
 /// <param name="Detail">An explanation for the caller if there is no page.</param>
 /// <param name="Through">
 /// The position through which the feed was scanned; zero if nothing was scanned. The position can be later than the
-/// last change, because internal rows and keys that do not match the filter are skipped.
+/// last change, because system keys and user keys that do not match the filter are skipped.
 /// </param>
 /// <param name="SnapshotThrough">
 /// See <see cref="ResumeToken.SnapshotThrough"/>; zero after the watcher's first pass.
 /// </param>
 /// <param name="ReadAt">The applied position when the page was read.</param>
-/// <param name="Heads">The changed entries without their values, if the filter omits values.</param>
+/// <param name="Headers">The changed entries without their values, if the filter omits values.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changesresult")]
 public sealed record ChangesResult(
     [property: Id(0)] ChangesOutcome Outcome,
@@ -181,11 +181,11 @@ public sealed record ChangesResult(
     [property: Id(4)] LogPosition Through = default,
     [property: Id(5)] LogPosition SnapshotThrough = default,
     [property: Id(6)] LogPosition ReadAt = default,
-    [property: Id(7)] EntryHead[]? Heads = null
+    [property: Id(7)] EntryHeader[]? Headers = null
 )
 {
     /// <summary>The number of changes.</summary>
-    public int Count => Heads?.Length ?? Entries.Length;
+    public int Count => Headers?.Length ?? Entries.Length;
 
     /// <summary>The version of the last change; zero if there is none.</summary>
     public LogPosition Last
@@ -197,7 +197,7 @@ public sealed record ChangesResult(
                 return LogPosition.Zero;
             }
 
-            return Heads is null ? Entries[^1].Version : Heads[^1].Version;
+            return Headers is null ? Entries[^1].Version : Headers[^1].Version;
         }
     }
 

@@ -5,7 +5,7 @@ namespace Diststore.Core.Model.Entries;
 /// alone.
 /// </summary>
 /// <param name="Pipelines">The commands of each client. Only a fence or a confirmation has no pipeline.</param>
-/// <param name="IdempotencyToken">A short-lived token; null for a query or a confirmation.</param>
+/// <param name="IdempotencyToken">A short-lived idempotency token; null for a query or a confirmation.</param>
 /// <param name="MaxBytes">The maximum length of each value.</param>
 /// <param name="ExpectedCost">
 /// If the client's previous request was slow, the time that it took at the primary; otherwise zero. Such clients wait

@@ -2,7 +2,7 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// A key with its value, or the tombstone of a deleted key. Immutable, including the bytes of the value: threads,
-/// copies and messages share entries.
+/// caches and messages share entries.
 /// </summary>
 /// <param name="Key">The key, see <see cref="KeyRules"/>.</param>
 /// <param name="Value">The value; <see langword="null"/> for a tombstone.</param>

@@ -2,7 +2,7 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>Identifies a request with an <c>Idempotency-Key</c>.</summary>
 /// <param name="Key">
-/// The row key of the request's idempotency record, see <see cref="InternalKeys.IdempotencyRecord"/>.
+/// The system key of the request's idempotency record, see <see cref="SystemKeys.IdempotencyRecord"/>.
 /// </param>
 /// <param name="Fingerprint">
 /// The SHA-256 of the request, to detect a client that uses one idempotency key for two different requests.
@@ -13,7 +13,7 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Position">
 /// A committed position from before the first attempt. So if the request has an idempotency record, that record has a
 /// higher sequence. Only the process that created this idempotency token sets the position. Without a position, the
-/// request is always <see cref="WriteOutcome.Outdated"/>.
+/// request is always <see cref="WriteOutcome.PositionExpired"/>.
 /// </param>
 /// <param name="Attempt">The kind of this attempt.</param>
 [GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]

@@ -20,9 +20,9 @@ internal static class IntegerValue
     public static string? AddOrGetError(in KeyState state, long increment, out long sum)
     {
         sum = 0;
-        if (state.Live is { } head)
+        if (state.Live is { } header)
         {
-            bool isInteger = head is { Format.Type: 0, ValueBytes: <= MaxBytes } && TryParse(state.Value, out sum);
+            bool isInteger = header is { Format.Type: 0, ValueBytes: <= MaxBytes } && TryParse(state.Value, out sum);
             if (!isInteger)
             {
                 return "the value is no whole number in decimal text, of signed 64 bits";
@@ -35,7 +35,6 @@ internal static class IntegerValue
         return hasOverflowed ? $"{increment} added to {current} is beyond signed 64 bits" : null;
     }
 
-    /// <summary>Formats a number as decimal text.</summary>
     public static byte[] Format(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 
     // Accepts only the text that formatting the number would give. So it rejects a plus sign, blanks, leading zeros and

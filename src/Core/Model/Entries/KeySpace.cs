@@ -117,11 +117,11 @@ public sealed class KeySpace
     /// <summary>The keys that have got a tombstone because they had expired.</summary>
     internal List<string> ExpiredKeys { get; } = [];
 
-    /// <summary>Receives each key that is changed, except for internal rows; null to collect none.</summary>
+    /// <summary>Receives each key that is changed, except for system keys; null to collect none.</summary>
     internal HashSet<string>? ChangedKeys { get; set; }
 
     /// <summary>Returns the entry of a key without its value; null if the key does not exist.</summary>
-    public EntryHead? Find(string key)
+    public EntryHeader? Find(string key)
     {
         CountWork(key.Length);
         return StateOf(key).Live;
@@ -131,7 +131,7 @@ public sealed class KeySpace
     public LogPosition VersionOf(string key)
     {
         CountWork(key.Length);
-        return StateOf(key).Head?.Version ?? LogPosition.Zero;
+        return StateOf(key).Header?.Version ?? LogPosition.Zero;
     }
 
     /// <summary>Returns the value of a key; null if the key does not exist.</summary>
@@ -145,28 +145,28 @@ public sealed class KeySpace
     }
 
     /// <summary>Returns the next existing keys with a prefix, in order, including the changes of the batch.</summary>
-    /// <param name="prefix">The prefix. Internal rows are listed only under an internal prefix.</param>
+    /// <param name="prefix">The prefix. System keys are listed only under one of their own prefixes.</param>
     /// <param name="after">The key after which the page begins; null for the first page.</param>
     /// <param name="maxKeys">The limit for the stored keys of the page.</param>
-    public HeadPage Scan(string prefix, string? after, int maxKeys)
+    public HeaderPage Scan(string prefix, string? after, int maxKeys)
     {
         CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
-        var scan = new HeadScan(prefix, after, maxKeys, Command.MaxBytes, InternalKeys.IsInternal(prefix) ? null : Now);
-        HeadPage page = Clock.WaitForDisk(() => Store!.ScanHeads(scan), isCounted: true);
+        var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, SystemKeys.IsSystem(prefix) ? null : Now);
+        HeaderPage page = Clock.WaitForDisk(() => Store!.ScanHeaders(scan), isCounted: true);
         HashSet<string> known = [.. Stored.Keys.Concat(_changed.Keys).Where(IsInPage)];
         if (known.Count == 0)
         {
             return page;
         }
 
-        IEnumerable<EntryHead> headers = page
-            .Heads.Where(header => !known.Contains(header.Key))
-            .Concat(known.Select(Find).OfType<EntryHead>());
-        return page with { Heads = [.. headers.OrderBy(static header => header.Key, KeyOrder.Instance)] };
+        IEnumerable<EntryHeader> headers = page
+            .Headers.Where(header => !known.Contains(header.Key))
+            .Concat(known.Select(Find).OfType<EntryHeader>());
+        return page with { Headers = [.. headers.OrderBy(static header => header.Key, KeyOrder.Instance)] };
 
         bool IsInPage(string key) =>
             key.StartsWith(prefix, StringComparison.Ordinal)
-            && InternalKeys.IsInternal(key) == InternalKeys.IsInternal(prefix)
+            && SystemKeys.IsSystem(key) == SystemKeys.IsSystem(prefix)
             && (after is null || KeyOrder.Instance.Compare(key, after) > 0)
             && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
     }
@@ -176,7 +176,9 @@ public sealed class KeySpace
     {
         long count = Store!.KeyCounts.KeysOf(database);
         CountWork(LookupWork * Stored.Count);
-        foreach (string key in Stored.Keys.Where(key => !InternalKeys.IsInternal(key) && KeyGroups.Of(key) == database))
+        foreach (
+            string key in Stored.Keys.Where(key => !SystemKeys.IsSystem(key) && DatabasePrefixes.Of(key) == database)
+        )
         {
             count += StateOf(key).Live is null ? 0 : 1;
             count -= Clock.WaitForDisk(() => Store.Read(key, needsValue: false), isCounted: true).Live is null ? 0 : 1;
@@ -191,7 +193,7 @@ public sealed class KeySpace
 
     /// <summary>Stores a task, which is due after a delay. Replaces a task of the same kind and id.</summary>
     public void Defer(DeferredTask task, TimeSpan delay = default) =>
-        Put(InternalKeys.OfTask(task.Kind, task.Id), task.State, expiresAt: Now + delay);
+        Put(SystemKeys.OfTask(task.Kind, task.Id), task.State, expiresAt: Now + delay);
 
     /// <summary>Deletes a key. Returns whether it existed.</summary>
     public bool Delete(string key)
@@ -347,7 +349,7 @@ public sealed class KeySpace
         }
 
         // A task stays until it is finished.
-        if (state.Live?.HasExpired(Now) != true || InternalKeys.IsInternal(key))
+        if (state.Live?.HasExpired(Now) != true || SystemKeys.IsSystem(key))
         {
             return state;
         }
@@ -372,7 +374,7 @@ public sealed class KeySpace
 
     private void Set(Entry entry)
     {
-        if (!InternalKeys.IsInternal(entry.Key))
+        if (!SystemKeys.IsSystem(entry.Key))
         {
             // The batch must know the entry that is replaced, because that may refer to a tree.
             StateOf(entry.Key);

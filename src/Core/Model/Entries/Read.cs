@@ -10,7 +10,7 @@ public enum ReadScope
     IncludingLocalOnly = 1,
 }
 
-/// <summary>The consistency of a read. By default, data is at most <c>Copies:MaxStaleness</c> old.</summary>
+/// <summary>The consistency of a read. By default, data is at most <c>LocalCache:MaxStaleness</c> old.</summary>
 /// <param name="Scope">The entries to include.</param>
 /// <param name="IsStrong">Linearizable: the primary verifies that it is still the primary.</param>
 /// <param name="MaxAge">The maximum age of the data. It is ignored if it exceeds the staleness bound.</param>
@@ -19,10 +19,10 @@ public enum ReadScope
 /// <see cref="TimeSpan.MaxValue"/> for any age.
 /// </param>
 /// <param name="OnlyIfCached">Do not call other nodes; return <see cref="ReadOutcome.NotCached"/> instead.</param>
-/// <param name="NoStore">Do not keep fetched entries as copies.</param>
+/// <param name="NoStore">Do not cache fetched entries.</param>
 /// <param name="MinSequence">The sequence of a write that the data must include, such as the client's last one.</param>
 /// <param name="IncludesOrigin">
-/// True if the result must have an <see cref="Origin"/>, for a gateway that keeps copies.
+/// True if the result must have an <see cref="Origin"/>, for a gateway with a local cache.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.readoptions")]
 public readonly record struct ReadOptions(
@@ -37,7 +37,7 @@ public readonly record struct ReadOptions(
 )
 {
     /// <summary>True if the default consistency is sufficient.</summary>
-    public bool AcceptsAnyCopy => !IsStrong && MaxAge is null && MinSequence == 0;
+    public bool AcceptsAnyAge => !IsStrong && MaxAge is null && MinSequence == 0;
 
     /// <summary>Returns the maximum age of the data, given the process' staleness bound.</summary>
     public TimeSpan EffectiveBound(TimeSpan stalenessBound)
@@ -96,9 +96,9 @@ public enum Forwarding
 /// <param name="Detail">An explanation for the caller if there is no entry.</param>
 /// <param name="Age">The time since the data was last known to be current; never negative.</param>
 /// <param name="Forwarding">The reason for which the read was forwarded, if it was.</param>
-/// <param name="IsStored">True if the fetched entry was kept as a copy.</param>
+/// <param name="IsStored">True if the fetched entry was cached.</param>
 /// <param name="Origin">
-/// The history and the position at which the entry was read. Always set if the read asked for it with
+/// The timeline and the position at which the entry was read. Always set if the read asked for it with
 /// <see cref="ReadOptions.IncludesOrigin"/>.
 /// </param>
 /// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
@@ -115,8 +115,8 @@ public readonly record struct ReadResult(
     [property: Id(8)] TimeSpan? RemainingTimeToLive = null
 );
 
-/// <summary>The history and the log position at which an entry was read.</summary>
-/// <param name="History">The history id.</param>
+/// <summary>The timeline and the log position at which an entry was read.</summary>
+/// <param name="Timeline">The timeline id.</param>
 /// <param name="CompleteThrough">The log position at which the entry was current.</param>
 [GenerateSerializer, Immutable, Alias("diststore.origin")]
-public sealed record Origin([property: Id(0)] Guid History, [property: Id(1)] LogPosition CompleteThrough);
+public sealed record Origin([property: Id(0)] Guid Timeline, [property: Id(1)] LogPosition CompleteThrough);

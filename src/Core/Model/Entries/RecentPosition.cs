@@ -6,15 +6,15 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 /// <remarks>
 /// Any position from before a request is safe. But if the position is old, idempotency records after that position may
-/// expire while the request is still repeated. The primary then refuses the repetition as outdated, and the outcome of
-/// a lost attempt stays unknown. So an old position is dropped. Dropping it costs the next request one more round trip:
-/// the primary refuses a request without a position, and sends a new position with the refusal.
+/// expire while the request is still repeated. The primary then answers the repetition with "position expired", and the
+/// outcome of a lost attempt stays unknown. So an old position is dropped. Dropping it costs the next request one more
+/// round trip: the primary refuses a request without a position, and sends a new position with the refusal.
 /// </remarks>
 public sealed class RecentPosition(TimeProvider time)
 {
     // The primary keeps a short-lived idempotency record for NodeSettings.ShortIdempotencyRetention. That is longer
     // than a request may be repeated (IdempotencyToken.MaxShortLifetime). MaxAge must be less than the difference of
-    // the two. Otherwise a request could be refused as outdated while it may still be repeated.
+    // the two. Otherwise a request's position could expire while the request may still be repeated.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;

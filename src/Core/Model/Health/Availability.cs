@@ -59,7 +59,7 @@ public sealed record Availability(
     /// <summary>True if writes may need a forced election before they can be acknowledged again.</summary>
     internal bool MayNeedForcedElection =>
         Refusal
-            is WriteRefusal.HistoryContested
+            is WriteRefusal.SplitBrainDetected
                 or WriteRefusal.MastersMissing
                 or WriteRefusal.ViewLost
                 or WriteRefusal.StoreIsOlder;
@@ -107,9 +107,9 @@ public sealed record Availability(
             return canElect ? WriteRefusal.None : WriteRefusal.NoMasters;
         }
 
-        if (observation.View.IsContested)
+        if (observation.View.IsSplitBrain)
         {
-            return WriteRefusal.HistoryContested;
+            return WriteRefusal.SplitBrainDetected;
         }
 
         if (!observation.HasLiveMasterStore)
@@ -164,7 +164,7 @@ public sealed record Availability(
             return RefusalText.OfRegistry(observation);
         }
 
-        if (refusal is WriteRefusal.ClustersDiffer or WriteRefusal.HistoryContested or WriteRefusal.ViewLost)
+        if (refusal is WriteRefusal.ClustersDiffer or WriteRefusal.SplitBrainDetected or WriteRefusal.ViewLost)
         {
             return RefusalText.Of(refusal, observation);
         }

@@ -66,7 +66,7 @@ internal static class NodeComparison
         }
 
         // A sync replaces the node's own data, so node.LiveBytes counts as room for the primary's data.
-        bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Copies;
+        bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Cache;
         if (node.FreeBytes < MinFreeBytes)
         {
             yield return "its disk is full, so it cannot work as a master; free space";

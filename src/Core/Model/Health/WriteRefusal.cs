@@ -11,8 +11,8 @@ public enum WriteRefusal
     /// <summary>There are no masters, and the registry cannot elect any.</summary>
     NoMasters = 1,
 
-    /// <summary>A master of another history has replied. An operator has to force an election.</summary>
-    HistoryContested = 2,
+    /// <summary>A master of another timeline has replied. An operator has to force an election.</summary>
+    SplitBrainDetected = 2,
 
     /// <summary>No master in sync answers.</summary>
     MastersMissing = 3,
@@ -64,7 +64,8 @@ public enum WriteRefusal
 /// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
 internal static class RefusalText
 {
-    public const string Contested = "a master of another history has been found; an operator has to force an election";
+    public const string SplitBrain =
+        "a master of another timeline has been found; an operator has to force an election";
     public const string DiskFailed =
         "the disk of the last in-sync master is full or has failed: free space, then restart its node; "
         + "it serves reads meanwhile";
@@ -81,7 +82,6 @@ internal static class RefusalText
         + "if the requests have no Idempotency-Lifetime of up to 30 s, add one, "
         + "or lower Masters:IdempotencyRetention on every node";
 
-    /// <summary>Returns the reason for a refused write.</summary>
     public static string Of(WriteRefusal refusal, ClusterObservation observation)
     {
         string primary = observation.View is { } view ? $"the primary {view.Primary.Name}" : "the primary";
@@ -94,7 +94,7 @@ internal static class RefusalText
                 $"there are no masters, and none were elected: {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.NoMasters => $"there are no masters, and none were elected: {OfRegistry(observation)}",
             WriteRefusal.ClustersDiffer => observation.Conflict!,
-            WriteRefusal.HistoryContested => Contested,
+            WriteRefusal.SplitBrainDetected => SplitBrain,
             WriteRefusal.MastersMissing when observation.DamagedNode is { } node =>
                 $"no in-sync master is alive ({inSync}): {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.MastersMissing => $"no in-sync master is alive ({inSync})",
@@ -136,7 +136,6 @@ internal static class RefusalText
             + "start the nodes that are off, restore a backup, or force an election to go on without that";
     }
 
-    /// <summary>Returns a text that names the voters that do not answer.</summary>
     public static string OfSilent(string[] voters) =>
         voters.Length == 1
             ? $"the voter {voters[0]} does not answer"

@@ -82,7 +82,7 @@ public sealed record HotKeys(
 /// <summary>A key that clients read often.</summary>
 /// <param name="Key">The key.</param>
 /// <param name="ReadsPerSecond">Its reads at all nodes and gateways, estimated from a sample.</param>
-/// <param name="Nodes">The nodes that hold it: in-sync masters, and nodes with a copy.</param>
+/// <param name="Nodes">The nodes that hold it: in-sync masters, and nodes that cache it.</param>
 [GenerateSerializer, Immutable, Alias("diststore.hotkey")]
 public sealed record HotKey(
     [property: Id(0)] string Key,

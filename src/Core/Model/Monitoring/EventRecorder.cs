@@ -23,7 +23,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     /// <summary>The kind of the event of a complete backup.</summary>
     public const string BackupKind = "backup";
 
-    private const string ContestedKind = "contested";
+    private const string SplitBrainKind = "split-brain";
     private const string DiskKind = "disk";
     private const string LostWritesKind = "lost-writes";
     private const string QuotaKind = "quota";
@@ -88,8 +88,8 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public void Requested(OperatorRequest request)
     {
         string requestedBy = request.Token is { } token
-            ? $"requested with the token {token}"
-            : "requested without a token";
+            ? $"requested with the access token {token}"
+            : "requested without an access token";
         switch (request.Action)
         {
             case OperatorAction.StepDown:
@@ -122,7 +122,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     // records a failover with TookOver, because it knows how long writes waited.
     internal void NewView(MasterView? former, MasterView view, string reason)
     {
-        if (former is not null && former.History != view.History)
+        if (former is not null && former.Timeline != view.Timeline)
         {
             Bad("elected", $"{view.Primary.Name} is the primary", reason);
         }
@@ -130,9 +130,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         {
             Good("elected", $"{view.Primary.Name} is the primary", reason);
         }
-        else if (view.IsContested && !former.IsContested)
+        else if (view.IsSplitBrain && !former.IsSplitBrain)
         {
-            Bad(ContestedKind, "Writes are refused because of two histories", reason);
+            Bad(SplitBrainKind, "Writes are refused because of two timelines", reason);
         }
         else if (DropsSecondary(former, view) && reason != DroppedByPrimary)
         {
@@ -167,8 +167,8 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             new("no-masters", EventLevel.Bad, "Writes are refused", reason)
         );
 
-    internal void ConflictingHistory() =>
-        Bad(ContestedKind, $"{node} has another history than the masters", "an operator has to force an election");
+    internal void ConflictingTimeline() =>
+        Bad(SplitBrainKind, $"{node} has another timeline than the masters", "an operator has to force an election");
 
     internal void Syncing(string primary, SyncKind kind)
     {
@@ -241,7 +241,6 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             _ => time.TotalHours.ToString("0 'h'", CultureInfo.InvariantCulture),
         };
 
-    // Info, Good, Warning and Bad each record an event with the EventLevel of that name.
     private void Info(string kind, string text, string? detail = null) =>
         record(new(kind, EventLevel.Info, text, detail));
 

@@ -10,7 +10,7 @@ namespace Diststore.Core.Model.Protocol;
 public interface IMessageBus
 {
     /// <summary>
-    /// Sends a request to the <c>MessageHub</c> of the primary. Repeats the request after a failover, if repeating is
+    /// Sends a request to the <c>PubSubBroker</c> of the primary. Repeats the request after a failover, if repeating is
     /// safe.
     /// </summary>
     ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
@@ -37,28 +37,30 @@ public sealed record Message(
 /// <summary>The kinds of a <see cref="MessageRequest"/>.</summary>
 public enum MessageRequestKind
 {
-    /// <summary>Passes messages to all links, and waits until their processes have counted the receivers.</summary>
+    /// <summary>
+    /// Passes messages to all broker sessions, and waits until their processes have counted the receivers.
+    /// </summary>
     Publish = 0,
 
-    /// <summary>Opens a link, for a process that has subscribers.</summary>
+    /// <summary>Opens a broker session, for a process that has subscribers.</summary>
     Join = 1,
 
-    /// <summary>Confirms the last messages of a link, and waits a while for the next ones.</summary>
+    /// <summary>Confirms the last messages of a session, and waits a while for the next ones.</summary>
     Poll = 2,
 
-    /// <summary>Closes a link.</summary>
+    /// <summary>Closes a session.</summary>
     Leave = 3,
 
-    /// <summary>Waits like a publisher, until all links have confirmed the messages so far.</summary>
+    /// <summary>Waits like a publisher, until all sessions have confirmed the messages so far.</summary>
     Drain = 4,
 }
 
 /// <summary>A request of a process to the primary.</summary>
 /// <param name="Kind">The kind of the request.</param>
-/// <param name="Id">The id of the publishing process, or of the link.</param>
+/// <param name="Id">The id of the publishing process, or of the broker session.</param>
 /// <param name="Number">
 /// A counter. Its meaning depends on <paramref name="Kind"/>. In a poll, it is the number of replies with messages that
-/// the link has received, and so confirms the last such reply. In a publish request, it is the number of the
+/// the session has received, and so confirms the last such reply. In a publish request, it is the number of the
 /// publisher's earlier requests that ended with an unknown outcome. Such an earlier request may still be on its way.
 /// The primary refuses a request with a lower number than it has seen from that publisher. So delayed messages cannot
 /// arrive after newer messages.
@@ -91,22 +93,23 @@ public enum MessageOutcome
     Unavailable = 1,
 
     /// <summary>
-    /// The primary holds too many messages or links, or a newer request has overtaken the request. Nothing was done.
+    /// The primary holds too many messages or broker sessions, or a newer request has overtaken the request. Nothing
+    /// was done.
     /// </summary>
     Refused = 2,
 
     /// <summary>The answer was lost. The messages may arrive.</summary>
     Unknown = 3,
 
-    /// <summary>The primary does not know the link. The calling process may have missed messages.</summary>
+    /// <summary>The primary does not know the broker session. The calling process may have missed messages.</summary>
     Gap = 4,
 }
 
 /// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
 /// <param name="Outcome">The outcome.</param>
-/// <param name="Link">The id of the link that a <see cref="MessageRequestKind.Join"/> has opened.</param>
+/// <param name="BrokerSession">The id of the session that a <see cref="MessageRequestKind.Join"/> has opened.</param>
 /// <param name="Messages">
-/// The next messages of a link, if there are any. After a reply with messages, the polling process adds one to the
+/// The next messages of a session, if there are any. After a reply with messages, the polling process adds one to the
 /// <see cref="MessageRequest.Number"/> of its next poll.
 /// </param>
 /// <param name="Receivers">
@@ -116,7 +119,7 @@ public enum MessageOutcome
 [GenerateSerializer, Immutable, Alias("diststore.messagereply")]
 public sealed record MessageReply(
     [property: Id(0)] MessageOutcome Outcome,
-    [property: Id(1)] Guid Link = default,
+    [property: Id(1)] Guid BrokerSession = default,
     [property: Id(2)] Message[]? Messages = null,
     [property: Id(3)] int[]? Receivers = null,
     [property: Id(4)] MasterView? View = null

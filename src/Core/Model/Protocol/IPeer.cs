@@ -54,8 +54,8 @@ public interface IPeer : INamedNode
 
     /// <summary>
     /// Returns the entries with exactly these keys and versions, for the repair of a damaged store. Looks in the node's
-    /// store, its quarantined stores and its copies. Takes at most <c>BatchLimits.MaxRequests</c> keys. The result ends
-    /// at <c>BatchLimits.MaxResponseBytes</c>, but always includes the first key.
+    /// store, its quarantined stores and its local cache. Takes at most <c>BatchLimits.MaxRequests</c> keys. The result
+    /// ends at <c>BatchLimits.MaxResponseBytes</c>, but always includes the first key.
     /// </summary>
     [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
@@ -64,7 +64,7 @@ public interface IPeer : INamedNode
     /// Returns the next rows in the change indexes of this node's quarantined stores, see
     /// <see cref="IQuarantine.ReadIndexAsync"/>.
     /// </summary>
-    [Alias("ReadKeptIndex"), ResponseTimeout(CallTimeouts.Limit)]
+    [Alias("ReadQuarantinedIndex"), ResponseTimeout(CallTimeouts.Limit)]
     Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after);
 
     /// <summary>Starts a learner's sync, on the primary.</summary>

@@ -47,7 +47,7 @@ public interface IRegistry
 
     /// <summary>
     /// Removes a master that is not the primary, at its own request. If that master is shutting down
-    /// (<paramref name="stops"/>) and was in sync, it may get a restart reservation.
+    /// (<paramref name="stops"/>) and was in sync, it may get a restart grace.
     /// </summary>
     [Alias("Leave"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
@@ -59,15 +59,15 @@ public interface IRegistry
     Task<MasterView?> ReportAsync(long epoch);
 
     /// <summary>
-    /// Makes the named node the primary of a new history, which begins with that node's data. For operators. Refused if
-    /// a master that was in sync answers, or if <paramref name="acceptsDataLoss"/> is false.
+    /// Makes the named node the primary of a new timeline, which begins with that node's data. For operators. Refused
+    /// if a master that was in sync answers, or if <paramref name="acceptsDataLoss"/> is false.
     /// </summary>
     [Alias("ForceElection"), ResponseTimeout(CallTimeouts.Limit)]
     Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss);
 
     /// <summary>
-    /// Gives the named master a restart reservation if it stops within <paramref name="time"/>. For operators. A time
-    /// of zero ends the maintenance and its reservation. Refused if the node is not a master in sync.
+    /// Gives the named master a restart grace if it stops within <paramref name="time"/>. For operators. A time of zero
+    /// ends the maintenance and its restart grace. Refused if the node is not a master in sync.
     /// </summary>
     [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
     Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time);
@@ -105,7 +105,7 @@ public sealed record OperatorReply(
 /// <summary>The content of the registry's storage.</summary>
 /// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
 /// <param name="Tag">The storage's tag of this content, for compare-and-swap.</param>
-/// <param name="Committed">The committed position. It may belong to a former history.</param>
+/// <param name="Committed">The committed position. It may belong to a former timeline.</param>
 public sealed record StoredView(MasterView? View, object? Tag, CommittedLog? Committed = null);
 
 /// <summary>

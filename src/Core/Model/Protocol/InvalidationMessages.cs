@@ -8,8 +8,10 @@ namespace Diststore.Core.Model.Protocol;
 [GenerateSerializer, Immutable, Alias("diststore.changedkey")]
 public readonly record struct ChangedKey([property: Id(0)] string Key, [property: Id(1)] LogPosition Version);
 
-/// <summary>The changes of a node's data after a position. The receiver drops its copies of the changed keys.</summary>
-/// <param name="History">The history of the data.</param>
+/// <summary>
+/// The changes of a node's data after a position. The receiver removes the changed keys from its cache.
+/// </summary>
+/// <param name="Timeline">The timeline of the data.</param>
 /// <param name="Changes">
 /// The changes after the requested position. They are complete through <paramref name="Through"/>. The page may also
 /// have some later changes, but not necessarily all.
@@ -21,12 +23,12 @@ public readonly record struct ChangedKey([property: Id(0)] string Key, [property
 /// True if the page reaches the node's latest change. If false, <paramref name="Age"/> must be ignored.
 /// </param>
 /// <param name="RequiresReset">
-/// True if the requested position is too old or of another history. The receiver must then drop all its copies.
+/// True if the requested position is too old or of another timeline. The receiver must then clear its cache.
 /// </param>
 /// <param name="Age">The time since the data was last known to be current.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationpage")]
 public sealed record InvalidationPage(
-    [property: Id(0)] Guid History,
+    [property: Id(0)] Guid Timeline,
     [property: Id(1)] ImmutableArray<ChangedKey> Changes,
     [property: Id(2)] LogPosition Through,
     [property: Id(3)] bool IsComplete,
@@ -37,7 +39,7 @@ public sealed record InvalidationPage(
 /// <summary>Polls the primary for changes. All other nodes send this request repeatedly.</summary>
 /// <param name="Epoch">The epoch of the sender's view.</param>
 /// <param name="IsMaster">True if the sender is the secondary, which needs only the committed position.</param>
-/// <param name="History">The history of the position.</param>
+/// <param name="Timeline">The timeline of the position.</param>
 /// <param name="Since">The position through which the sender has all changes; <see langword="null"/> at first.</param>
 /// <param name="LocalEntries">
 /// The sender's report on local-only entries. Null if the sender has no report to send.
@@ -46,7 +48,7 @@ public sealed record InvalidationPage(
 public sealed record InvalidationRequest(
     [property: Id(0)] long Epoch,
     [property: Id(1)] bool IsMaster,
-    [property: Id(2)] Guid History,
+    [property: Id(2)] Guid Timeline,
     [property: Id(3)] LogPosition? Since,
     [property: Id(4)] LocalEntriesReport? LocalEntries = null
 );
@@ -91,7 +93,7 @@ public sealed record InvalidationReply(
 );
 
 /// <summary>Polls any node for changes. Gateways and <c>CLIENT TRACKING</c> send it repeatedly.</summary>
-/// <param name="History">The history of the position.</param>
+/// <param name="Timeline">The timeline of the position.</param>
 /// <param name="Since">The position through which the gateway has all changes; <see langword="null"/> at first.</param>
 /// <param name="Wait">How long the node may wait for the next change, at most <see cref="MaxWait"/>.</param>
 /// <param name="MaxAge">
@@ -107,7 +109,7 @@ public sealed record InvalidationReply(
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationrequest")]
 public sealed record GatewayInvalidationRequest(
-    [property: Id(0)] Guid History,
+    [property: Id(0)] Guid Timeline,
     [property: Id(1)] LogPosition? Since,
     [property: Id(2)] TimeSpan Wait,
     [property: Id(3)] TimeSpan MaxAge,

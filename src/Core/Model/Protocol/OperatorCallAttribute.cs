@@ -1,5 +1,5 @@
 namespace Diststore.Core.Model.Protocol;
 
-/// <summary>Marks a call that a gateway may make only with the bearer token of an operator.</summary>
+/// <summary>Marks a call that a gateway may make only with the access token of an operator.</summary>
 [AttributeUsage(AttributeTargets.Method)]
 public sealed class OperatorCallAttribute : Attribute;

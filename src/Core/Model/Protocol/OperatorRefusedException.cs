@@ -1,7 +1,7 @@
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// A node does not accept the bearer token with which an operator has called a gateway. Nothing was done.
+/// A node does not accept the access token with which an operator has called a gateway. Nothing was done.
 /// </summary>
 [GenerateSerializer, Alias("diststore.operatorrefusedexception")]
 public sealed class OperatorRefusedException : Exception

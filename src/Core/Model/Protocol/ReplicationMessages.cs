@@ -86,10 +86,10 @@ public sealed record Batch(
     /// <summary>The position of the last entry.</summary>
     public LogPosition Last => Entries[^1].Version;
 
-    /// <summary>The changes that users may see: all except internal rows.</summary>
+    /// <summary>The changes that users may see: all except system keys.</summary>
     public IEnumerable<ChangedKey> Changes =>
         Entries
-            .Where(static entry => !InternalKeys.IsInternal(entry.Key))
+            .Where(static entry => !SystemKeys.IsSystem(entry.Key))
             .Select(static entry => new ChangedKey(entry.Key, entry.Version));
 
     /// <summary>Returns the sum of the entries' <see cref="Entry.SizeBytes"/>.</summary>
@@ -192,7 +192,7 @@ public sealed record LearnerReport(
 /// <param name="Role">Its role in the newest view.</param>
 /// <param name="IsLeaving">True if it is stopping.</param>
 /// <param name="Learner">Its progress, if it is a learner.</param>
-/// <param name="History">The history of its data.</param>
+/// <param name="Timeline">The timeline of its data.</param>
 /// <param name="SyncPosition">
 /// The position through which the node has all data, so that it can catch up with the later changes alone; zero if the
 /// node needs a full sync.
@@ -205,10 +205,10 @@ public sealed record LearnerReport(
 /// <param name="HasSteppedDown">True if this incarnation gave up its role as a master at an operator's request.</param>
 /// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
 /// <param name="Warnings">The problems that its operator should act on; <see langword="null"/> for none.</param>
-/// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
+/// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
 /// <param name="Committed">
-/// The newest position that some master has applied, as far as the node knows. The position belongs to the history of
+/// The newest position that some master has applied, as far as the node knows. The position belongs to the timeline of
 /// <paramref name="View"/>.
 /// </param>
 /// <param name="QuarantinedStores">Its quarantined stores; <see langword="null"/> for none.</param>
@@ -234,7 +234,7 @@ public sealed record PingReply(
     [property: Id(8)] NodeRole Role,
     [property: Id(9)] bool IsLeaving = false,
     [property: Id(10)] LearnerReport? Learner = null,
-    [property: Id(11)] Guid History = default,
+    [property: Id(11)] Guid Timeline = default,
     [property: Id(12)] LogPosition SyncPosition = default,
     [property: Id(13)] long CompactedThrough = 0,
     [property: Id(14)] PrimaryProblems? Problems = null,
@@ -291,7 +291,7 @@ public sealed record PingReply(
 public sealed record SyncStartRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId From,
-    [property: Id(2)] Guid History,
+    [property: Id(2)] Guid Timeline,
     [property: Id(3)] LogPosition SyncedThrough,
     [property: Id(4)] long Attempt
 );
@@ -406,7 +406,7 @@ public enum FetchStatus
 /// <param name="LocalHolders">
 /// The nodes that may hold local-only entries; <see langword="null"/> if any node may hold some.
 /// </param>
-/// <param name="History">The history of the entry.</param>
+/// <param name="Timeline">The timeline of the entry.</param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchreply")]
 public sealed record FetchReply(
     [property: Id(0)] FetchStatus Status,
@@ -416,7 +416,7 @@ public sealed record FetchReply(
     [property: Id(4)] LogPosition CompleteThrough = default,
     [property: Id(5)] TimeSpan Age = default,
     [property: Id(6)] string[]? LocalHolders = null,
-    [property: Id(7)] Guid History = default
+    [property: Id(7)] Guid Timeline = default
 );
 
 /// <summary>A local-only entry of a node.</summary>

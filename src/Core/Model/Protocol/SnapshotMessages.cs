@@ -38,7 +38,6 @@ public sealed record SnapshotReply(
     [property: Id(6)] MasterView? View = null
 )
 {
-    /// <summary>Creates a reply without entries.</summary>
     internal static SnapshotReply WithoutEntries(SnapshotStatus status, string node, MasterView? view = null) =>
         new(status, Entries: [], node, view);
 }

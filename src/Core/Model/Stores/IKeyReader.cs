@@ -14,6 +14,6 @@ public interface IKeyReader : IDisposable
     /// <summary>Reads a key, which may have a tombstone. The state may lack a value that is not needed.</summary>
     KeyState Read(string key, bool needsValue);
 
-    /// <summary>Scans like <see cref="IStore.ScanHeadsAsync"/>.</summary>
-    HeadPage ScanHeads(HeadScan scan);
+    /// <summary>Scans like <see cref="IStore.ScanHeadersAsync"/>.</summary>
+    HeaderPage ScanHeaders(HeaderScan scan);
 }

@@ -50,7 +50,7 @@ public interface IStore : IAsyncDisposable
     /// <summary>
     /// Stores a view if it is newer than the stored view, and raises <see cref="StoreState.HighestEpoch"/> to the
     /// view's epoch. <paramref name="asPrimary"/> is true if the view names this store's node as the primary. If so,
-    /// and if the view is of another history, the store's data becomes the start of that history.
+    /// and if the view is of another timeline, the store's data becomes the start of that timeline.
     /// </summary>
     ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary);
 
@@ -83,10 +83,10 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>
     /// Starts a sync and drops all pending batches. A full sync also resets the applied position, and continues an
-    /// earlier full sync of the same history. Returns <see langword="false"/> if the sync must not start, see
+    /// earlier full sync of the same timeline. Returns <see langword="false"/> if the sync must not start, see
     /// <see cref="StoreState.StartSync"/>.
     /// </summary>
-    ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history);
+    ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline);
 
     /// <summary>
     /// Writes a page of a full sync. The page covers the range of keys that follows <paramref name="after"/>. The
@@ -135,18 +135,18 @@ public interface IStore : IAsyncDisposable
     ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes);
 
     /// <summary>
-    /// Reads many applied entries without their values (their heads), tombstones included. Reads no large value.
+    /// Reads the headers of many applied entries, tombstones included. Reads no large value.
     /// </summary>
-    ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys);
+    ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys);
 
     /// <summary>Reads applied entries in key order from one snapshot.</summary>
     ValueTask<KeyPage> ScanAsync(KeyScan scan);
 
     /// <summary>
-    /// Reads the heads of applied entries in key order from one snapshot. Excludes tombstones. Excludes internal rows
-    /// too, unless the prefix is internal.
+    /// Reads the headers of applied entries in key order from one snapshot. Excludes tombstones. Excludes system keys
+    /// too, unless the prefix is that of system keys.
     /// </summary>
-    ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan);
+    ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan);
 
     /// <summary>Reads the latest change of each key after a sequence, in log order, from one snapshot.</summary>
     ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes);
@@ -158,9 +158,14 @@ public interface IStore : IAsyncDisposable
     ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows);
 
     /// <summary>
-    /// Reads the heads of expired entries, or of the due tasks of one kind, the earliest first. Scans no other entries.
+    /// Reads the headers of expired entries, or of the due tasks of one kind, the earliest first. Scans no other
+    /// entries.
     /// </summary>
-    ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind = TaskKind.None);
+    ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
+        DateTimeOffset now,
+        int limit,
+        TaskKind kind = TaskKind.None
+    );
 
     /// <summary>
     /// Scrubs the next rows: compares the content of the store with <see cref="StoreState.Digest"/>. Returns
@@ -191,18 +196,19 @@ public interface IStore : IAsyncDisposable
     ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes);
 }
 
-/// <summary>Extensions of <see cref="IStore"/>.</summary>
 internal static class StoreExtensions
 {
-    /// <summary>Scans by a prefix that a client or a gateway has chosen. An internal prefix finds nothing.</summary>
-    public static ValueTask<HeadPage> ScanUserHeadsAsync(this IStore store, HeadScan scan)
+    /// <summary>
+    /// Scans by a prefix that a client or a gateway has chosen. A prefix of system keys finds nothing.
+    /// </summary>
+    public static ValueTask<HeaderPage> ScanUserHeadersAsync(this IStore store, HeaderScan scan)
     {
-        if (InternalKeys.IsInternal(scan.Prefix))
+        if (SystemKeys.IsSystem(scan.Prefix))
         {
-            return ValueTask.FromResult(new HeadPage(Heads: [], Next: null, store.State.Applied));
+            return ValueTask.FromResult(new HeaderPage(Headers: [], Next: null, store.State.Applied));
         }
 
-        return store.ScanHeadsAsync(scan);
+        return store.ScanHeadersAsync(scan);
     }
 }
 
@@ -256,16 +262,17 @@ public enum PageOutcome
 }
 
 /// <summary>
-/// A scan of heads. The page ends at <paramref name="MaxKeys"/>, <paramref name="MaxBytes"/> or <see cref="MaxRows"/>.
+/// A scan of headers. The page ends at <paramref name="MaxKeys"/>, <paramref name="MaxBytes"/> or
+/// <see cref="MaxRows"/>.
 /// </summary>
 /// <param name="Prefix">The prefix of the keys; empty for all.</param>
 /// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
 /// <param name="MaxKeys">The limit of keys.</param>
 /// <param name="MaxBytes">
-/// The size limit in bytes. The head with which the page reaches this limit is the last one.
+/// The size limit in bytes. The header with which the page reaches this limit is the last one.
 /// </param>
 /// <param name="NotExpiredAt">Excludes entries that have expired at this time.</param>
-public sealed record HeadScan(
+public sealed record HeaderScan(
     string Prefix,
     string? After,
     int MaxKeys,
@@ -277,28 +284,34 @@ public sealed record HeadScan(
     public const int MaxRows = 4096;
 
     /// <summary>
-    /// A random id that all pages of a scan share. The pages then include only keys that had rows when the first page
-    /// was read. So the scan ends even if clients keep adding keys. A head on a later page may show the key as it was
-    /// at the first page. If the store has no snapshot with this id, the requested page counts as the first page.
+    /// A random id that all pages of a scan share. The pages then include only keys that had entries when the first
+    /// page was read. So the scan ends even if clients keep adding keys. A header on a later page may show the key as
+    /// it was at the first page. If the store has no snapshot with this id, the requested page counts as the first
+    /// page.
     /// </summary>
     public Guid? Snapshot { get; init; }
 
     /// <summary>
     /// The lowest key that the scan can return. If <see cref="Prefix"/> is empty, this is the first key after the
-    /// internal rows.
+    /// system keys.
     /// </summary>
-    public string First => Prefix.Length == 0 ? InternalKeys.FirstUserKey : Prefix;
+    public string First => Prefix.Length == 0 ? SystemKeys.FirstUserKey : Prefix;
 }
 
-/// <summary>Heads in key order.</summary>
-/// <param name="Heads">The heads. A page can be empty although keys follow.</param>
+/// <summary>Headers in key order.</summary>
+/// <param name="Headers">The headers. A page can be empty although keys follow.</param>
 /// <param name="Next">The last key scanned, to continue after; <see langword="null"/> if no keys follow.</param>
 /// <param name="Applied">The applied position at the time of the scan.</param>
 /// <param name="ScannedRows">The number of rows that were read, including tombstones and expired entries.</param>
-public sealed record HeadPage(ImmutableArray<EntryHead> Heads, string? Next, LogPosition Applied, int ScannedRows = 0);
+public sealed record HeaderPage(
+    ImmutableArray<EntryHeader> Headers,
+    string? Next,
+    LogPosition Applied,
+    int ScannedRows = 0
+);
 
 /// <summary>Entries of many keys.</summary>
-/// <param name="Entries">The entries in the order of the keys; <see langword="null"/> for a key without a row.</param>
+/// <param name="Entries">The entries in the order of the keys; <see langword="null"/> for a key that has none.</param>
 public sealed record ManyEntries(IReadOnlyList<Entry?> Entries);
 
 /// <summary>The result of a scrub.</summary>

@@ -27,7 +27,7 @@ public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrou
 /// </param>
 public readonly record struct IdempotencyPurge(bool IsShort, long After, long End, bool IsEmpty)
 {
-    /// <summary>Returns whether a row key belongs to a record of the kind that this purge removes.</summary>
+    /// <summary>Returns whether a key belongs to a record of the kind that this purge removes.</summary>
     public bool Covers(string key) =>
-        IsShort ? InternalKeys.IsShortIdempotencyRecord(key) : InternalKeys.IsIdempotencyRecord(key);
+        IsShort ? SystemKeys.IsShortIdempotencyRecord(key) : SystemKeys.IsIdempotencyRecord(key);
 }

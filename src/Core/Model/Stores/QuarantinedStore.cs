@@ -25,23 +25,23 @@ public enum QuarantineReason
 /// <param name="Text">The reason as a sentence without a full stop.</param>
 /// <param name="At">When the node found the reason for the quarantine.</param>
 /// <param name="StoreId">
-/// The store's id; empty if the store's metadata cannot be read. The history, the positions and the number of keys are
+/// The store's id; empty if the store's metadata cannot be read. The timeline, the positions and the number of keys are
 /// then unknown too.
 /// </param>
-/// <param name="History">The history of its data.</param>
+/// <param name="Timeline">The timeline of its data.</param>
 /// <param name="Applied">Its last applied position.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Keys">The number of its keys, without local-only entries.</param>
 /// <param name="Bytes">The space that it occupies, in bytes.</param>
 /// <param name="Repair">The last repair; <see langword="null"/> if there was none.</param>
-[GenerateSerializer, Immutable, Alias("diststore.keptstore")]
+[GenerateSerializer, Immutable, Alias("diststore.quarantinedstore")]
 public sealed record QuarantinedStore(
     [property: Id(0)] string Name,
     [property: Id(1)] QuarantineReason Reason,
     [property: Id(2)] string Text,
     [property: Id(3)] DateTimeOffset At,
     [property: Id(4)] Guid StoreId,
-    [property: Id(5)] Guid History,
+    [property: Id(5)] Guid Timeline,
     [property: Id(6)] LogPosition Applied,
     [property: Id(7)] LogPosition Last,
     [property: Id(8)] long Keys,
@@ -60,7 +60,7 @@ public sealed record QuarantinedStore(
             string store = Reason == QuarantineReason.Damaged ? "a damaged store" : "a store with lost writes";
             string keys = StoreId == Guid.Empty ? "" : Keys.ToString("N0", CultureInfo.InvariantCulture) + " keys, ";
             string mebibytes = Math.Max(1, Bytes >> 20).ToString("N0", CultureInfo.InvariantCulture);
-            return $"{store} is quarantined in the folder kept/{Name} of the data directory "
+            return $"{store} is quarantined in the folder quarantine/{Name} of the data directory "
                 + $"({keys}{mebibytes} MiB): {Text.TrimEnd('.')}{GetAdvice()}";
         }
     }
@@ -86,7 +86,7 @@ public sealed record QuarantinedStore(
             text,
             at,
             storeId,
-            state.History,
+            state.Timeline,
             state.Applied,
             state.Last,
             state.Entries,
@@ -106,7 +106,7 @@ public sealed record QuarantinedStore(
             return Repair.Warning;
         }
 
-        if (History == Guid.Empty)
+        if (Timeline == Guid.Empty)
         {
             return "; check the disk; nothing shows whose data it is, "
                 + "so delete the folder yourself once two masters are in sync";

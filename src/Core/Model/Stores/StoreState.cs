@@ -11,7 +11,7 @@ namespace Diststore.Core.Model.Stores;
 /// </summary>
 /// <param name="HighestEpoch">The highest epoch seen. Requests of lower epochs are refused.</param>
 /// <param name="View">The newest view seen.</param>
-/// <param name="History">The history that the data belongs to; empty in a new store.</param>
+/// <param name="Timeline">The timeline that the data belongs to; empty in a new store.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
 /// <param name="Applied">The applied position. A sync moves it only at its end.</param>
 /// <param name="Pending">The persisted batches after the applied position, in log order.</param>
@@ -19,7 +19,7 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="IsFullySynced">False during an unfinished full sync.</param>
 /// <param name="Cursor">The progress of an unfinished full sync: the key after which it continues.</param>
 /// <param name="Candidate">The learner that this primary asked the registry to add to the in-sync set.</param>
-/// <param name="Entries">The number of applied entries, without tombstones and internal rows.</param>
+/// <param name="Entries">The number of applied entries, without tombstones and system keys.</param>
 /// <param name="LocalEntries">The number of local-only entries.</param>
 /// <param name="LiveBytes">
 /// The size of these entries and of the pages of collections, in bytes: their keys in UTF-8, and their values.
@@ -42,13 +42,13 @@ namespace Diststore.Core.Model.Stores;
 /// The <see cref="Views.ClusterIdentity"/>; empty before the store belongs to a cluster.
 /// </param>
 /// <param name="Digest">
-/// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <see cref="InternalKeys.IsInDigest"/> selects. Each
+/// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <see cref="SystemKeys.IsInDigest"/> selects. Each
 /// write updates this sum. If a row is lost or corrupted, a sum that is computed anew from the rows differs from it.
 /// </param>
 public sealed record StoreState(
     long HighestEpoch,
     MasterView? View,
-    Guid History,
+    Guid Timeline,
     EpochHistory Epochs,
     LogPosition Applied,
     ImmutableList<Batch> Pending,
@@ -79,7 +79,7 @@ public sealed record StoreState(
         new(
             HighestEpoch: 0,
             View: null,
-            History: Guid.Empty,
+            Timeline: Guid.Empty,
             Epochs: EpochHistory.Empty,
             Applied: LogPosition.Zero,
             Pending: ImmutableList<Batch>.Empty,
@@ -97,7 +97,7 @@ public sealed record StoreState(
     // change index, and what RocksDB adds to both.
     private const int IdempotencyOverheadBytes = 90;
 
-    /// <summary>The <see cref="Entries"/> by group.</summary>
+    /// <summary>The <see cref="Entries"/> by database.</summary>
     public KeyCounts KeyCounts { get; init; } = new(new long[KeyCounts.Length]);
 
     /// <summary>The approximate size of all short-lived idempotency records on disk, in bytes.</summary>
@@ -218,8 +218,8 @@ public sealed record StoreState(
 
         int count = lastIndex + 1;
         ImmutableList<Batch> applied = Pending.GetRange(0, count);
-        long expiredThrough = FindExpiredThrough(applied, InternalKeys.IdempotencyExpiredThrough);
-        long shortExpiredThrough = FindExpiredThrough(applied, InternalKeys.ShortIdempotencyExpiredThrough);
+        long expiredThrough = FindExpiredThrough(applied, SystemKeys.IdempotencyExpiredThrough);
+        long shortExpiredThrough = FindExpiredThrough(applied, SystemKeys.ShortIdempotencyExpiredThrough);
         StoreState next = this with
         {
             Epochs = EpochsWith(applied),
@@ -242,7 +242,7 @@ public sealed record StoreState(
         return epochs;
     }
 
-    // Returns the highest value that the batches write to the internal row with this key; 0 for none.
+    // Returns the highest value that the batches write to this system key; 0 for none.
     private static long FindExpiredThrough(ImmutableList<Batch> applied, string key)
     {
         long through = 0;
@@ -252,7 +252,7 @@ public sealed record StoreState(
             {
                 if (entry.Key == key)
                 {
-                    through = Math.Max(through, InternalKeys.ReadSequence(entry));
+                    through = Math.Max(through, SystemKeys.ReadSequence(entry));
                 }
             }
         }
@@ -261,20 +261,20 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state after a view was seen. If the view has another history and names this node as the primary, the
-    /// store's data becomes the start of that history.
+    /// Returns the state after a view was seen. If the view has another timeline and names this node as the primary,
+    /// the store's data becomes the start of that timeline.
     /// </summary>
     /// <param name="view">The view.</param>
     /// <param name="asPrimary">True if the view names the store's node as the primary.</param>
     /// <param name="findHighestVersion">
-    /// Finds the highest version in the store. Called only if a new history starts.
+    /// Finds the highest version in the store. Called only if a new timeline starts.
     /// </param>
     public StoreState WithView(MasterView view, bool asPrimary, Func<LogPosition> findHighestVersion)
     {
         StoreState next = this;
-        if (asPrimary && view.Epoch >= HighestEpoch && view.History != History)
+        if (asPrimary && view.Epoch >= HighestEpoch && view.Timeline != Timeline)
         {
-            next = StartHistory(view, findHighestVersion());
+            next = StartTimeline(view, findHighestVersion());
         }
 
         if (View is null || view.Epoch > View.Epoch)
@@ -282,7 +282,7 @@ public sealed record StoreState(
             next = next with { View = view };
         }
 
-        // A newer view settles the request to add the candidate: the registry has granted that request, or never will.
+        // A newer view decides the request to add the candidate: the registry has granted that request, or never will.
         if (view.Epoch > CandidateEpoch)
         {
             next = next with { Candidate = null };
@@ -305,9 +305,9 @@ public sealed record StoreState(
     /// <summary>
     /// Returns the state at the start of a sync. Returns <see langword="null"/> if a higher epoch was seen, or if
     /// <paramref name="kind"/> is <see cref="SyncKind.Changes"/> while an unfinished full sync still lacks pages. A
-    /// full sync resumes an unfinished full sync of the same history at its cursor.
+    /// full sync resumes an unfinished full sync of the same timeline at its cursor.
     /// </summary>
-    public StoreState? StartSync(long epoch, SyncKind kind, Guid history)
+    public StoreState? StartSync(long epoch, SyncKind kind, Guid timeline)
     {
         if (kind is not (SyncKind.Full or SyncKind.Changes))
         {
@@ -326,12 +326,12 @@ public sealed record StoreState(
             return needsFullSync ? null : this with { Pending = ImmutableList<Batch>.Empty };
         }
 
-        bool resumesFullSync = !IsFullySynced && History == history;
+        bool resumesFullSync = !IsFullySynced && Timeline == timeline;
         SyncCursor? cursor = resumesFullSync ? Cursor : null;
         return this with
         {
             Pending = ImmutableList<Batch>.Empty,
-            History = history,
+            Timeline = timeline,
             Epochs = EpochHistory.Empty,
             Applied = LogPosition.Zero,
             IsFullySynced = false,
@@ -479,16 +479,16 @@ public sealed record StoreState(
         IsFullySynced ? Math.Min(records.ExpiredThrough, Applied.Sequence) : 0;
 
     /// <summary>
-    /// Returns the state in which the data is the start of another history. After an unfinished sync, the store may
+    /// Returns the state in which the data is the start of another timeline. After an unfinished sync, the store may
     /// hold entries beyond its applied position, and lack earlier ones.
     /// </summary>
-    /// <param name="view">The first view of the new history.</param>
+    /// <param name="view">The first view of the new timeline.</param>
     /// <param name="highestVersion">The highest version in the store.</param>
-    public StoreState StartHistory(MasterView view, LogPosition highestVersion)
+    public StoreState StartTimeline(MasterView view, LogPosition highestVersion)
     {
         StoreState started = this with
         {
-            History = view.History,
+            Timeline = view.Timeline,
             IsFullySynced = true,
             Cursor = null,
             SyncedThrough = null,
@@ -527,22 +527,22 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state of a store that is restored from a backup of this one. The restored store has a new history
+    /// Returns the state of a store that is restored from a backup of this one. The restored store has a new timeline
     /// and no view. It skips the epochs that may have been used after the backup.
     /// </summary>
-    /// <param name="history">The random id of the new history.</param>
+    /// <param name="timeline">The random id of the new timeline.</param>
     /// <param name="extraEpochs">
     /// Further epochs to skip. The caller draws this number at random, so that two clusters that are restored from the
     /// same backup use different epochs.
     /// </param>
     /// <param name="cluster">The random identity of the new cluster.</param>
-    public StoreState Restored(Guid history, int extraEpochs, Guid cluster)
+    public StoreState Restored(Guid timeline, int extraEpochs, Guid cluster)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(extraEpochs);
         return Empty with
         {
             HighestEpoch = HighestEpoch + SkippedEpochs + extraEpochs,
-            History = history,
+            Timeline = timeline,
             Epochs = Epochs,
             Applied = Applied,
             CompactedThrough = CompactedThrough,

@@ -47,8 +47,8 @@ internal static class ClusterIdentity
     // with replicated data. If no node has such data, returns all nodes.
     private static IReadOnlyCollection<PingReply> SelectDecidingNodes(IReadOnlyCollection<PingReply> replies)
     {
-        // Every role other than Copies is that of a master.
-        PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Copies)];
+        // Every role other than Cache is that of a master.
+        PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Cache)];
         if (masters.Length > 0)
         {
             return masters;

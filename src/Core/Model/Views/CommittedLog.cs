@@ -9,28 +9,28 @@ namespace Diststore.Core.Model.Views;
 /// writes, and the store's node must not become the primary. A caller must read this position first, and the end of the
 /// store's log afterwards. Otherwise writes that were committed in between would seem to be lost.
 /// </summary>
-/// <param name="History">The history that the position belongs to.</param>
+/// <param name="Timeline">The timeline that the position belongs to.</param>
 /// <param name="Position">The newest position that a node has reported as applied.</param>
 /// <param name="At">When the registry saw the position move, by its wall clock.</param>
 [GenerateSerializer, Immutable, Alias("diststore.committedlog")]
 public sealed record CommittedLog(
-    [property: Id(0)] Guid History,
+    [property: Id(0)] Guid Timeline,
     [property: Id(1)] LogPosition Position,
     [property: Id(2)] DateTimeOffset At
 )
 {
     /// <summary>
-    /// Returns the newer of two committed positions of a history: <paramref name="stored"/>, which the caller has kept
-    /// so far, and <paramref name="observed"/>. An observed position of another history is ignored.
+    /// Returns the newer of two committed positions of a timeline: <paramref name="stored"/>, which the caller has kept
+    /// so far, and <paramref name="observed"/>. An observed position of another timeline is ignored.
     /// </summary>
-    internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? observed)
+    internal static CommittedLog? Newest(Guid timeline, CommittedLog? stored, CommittedLog? observed)
     {
-        if (observed is null || observed.History != history)
+        if (observed is null || observed.Timeline != timeline)
         {
             return stored;
         }
 
-        if (stored is null || stored.History != history)
+        if (stored is null || stored.Timeline != timeline)
         {
             return observed;
         }
@@ -39,32 +39,32 @@ public sealed record CommittedLog(
     }
 
     /// <summary>
-    /// Returns the newest committed position of a history: <paramref name="known"/>, or a newer position from the
+    /// Returns the newest committed position of a timeline: <paramref name="known"/>, or a newer position from the
     /// replies to a round of pings.
     /// </summary>
     internal static CommittedLog? AfterPings(
         CommittedLog? known,
-        Guid history,
+        Guid timeline,
         IEnumerable<PingReply> replies,
         DateTimeOffset now
     )
     {
         LogPosition newest = replies
-            .Where(reply => reply.View?.History == history)
+            .Where(reply => reply.View?.Timeline == timeline)
             .Select(static reply => reply.Committed)
             .DefaultIfEmpty()
             .Max();
-        return newest == LogPosition.Zero ? known : Newest(history, known, new CommittedLog(history, newest, now));
+        return newest == LogPosition.Zero ? known : Newest(timeline, known, new CommittedLog(timeline, newest, now));
     }
 
-    /// <summary>Returns whether a store lacks writes of this view's history that may have been acknowledged.</summary>
+    /// <summary>Returns whether a store lacks writes of this view's timeline that may have been acknowledged.</summary>
     internal bool IsMissingIn(PingReply store, MasterView view)
     {
-        if (History != view.History)
+        if (Timeline != view.Timeline)
         {
             return false;
         }
 
-        return store.History != History || store.Last < Position;
+        return store.Timeline != Timeline || store.Last < Position;
     }
 }

@@ -27,9 +27,9 @@ public enum LogPresence
 
 /// <summary>
 /// The first sequence of each epoch, ascending; like Kafka's leader epoch cache. Epochs without writes are left out.
-/// Within one line of writes (a history), each sequence belongs to exactly one epoch. A log position with another epoch
-/// is therefore from a discarded log. Only the latest <see cref="MaxEpochs"/> epochs are kept. Positions before these
-/// epochs are unknown, and a reader that continues from such a position has to start over.
+/// Within one timeline, each sequence belongs to exactly one epoch. A log position with another epoch is therefore from
+/// a discarded log. Only the latest <see cref="MaxEpochs"/> epochs are kept. Positions before these epochs are unknown,
+/// and a reader that continues from such a position has to start over.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.epochhistory")]
 public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> Starts)

@@ -25,31 +25,31 @@ public sealed record MasterId(
 /// primary and, if <paramref name="OtherInSync"/>, the other master.
 /// </summary>
 /// <param name="Epoch">The number of the view. Each new view has a higher one.</param>
-/// <param name="History">A random id of this line of writes. A forced election starts a new history.</param>
+/// <param name="Timeline">The random id of the timeline, as in PostgreSQL. A forced election starts a new one.</param>
 /// <param name="Primary">The master that orders all writes.</param>
 /// <param name="Other">The secondary or the learner; <see langword="null"/> if no node is eligible.</param>
 /// <param name="OtherInSync">True if <paramref name="Other"/> is in the in-sync set.</param>
 /// <param name="IsForced">
-/// True if an operator forced this history. Stores of other histories are then discarded, and do not make the view
-/// contested.
+/// True if an operator forced this timeline. Stores of other timelines are then discarded, and do not count as a split
+/// brain.
 /// </param>
-/// <param name="IsContested">
-/// True if the registry has found a store that is of another history and may hold acknowledged writes. Until an
+/// <param name="IsSplitBrain">
+/// True if the registry has found a store that is of another timeline and may hold acknowledged writes. Until an
 /// operator decides, no node joins and no write is acknowledged.
 /// </param>
-/// <param name="Reservation">The restart reservation of a stopped master, if any.</param>
+/// <param name="RestartGrace">The restart grace of a stopped master, if any.</param>
 /// <param name="Maintenance">The masters for which an operator announced a short stop.</param>
 /// <param name="ClusterIdentity">The <see cref="Views.ClusterIdentity"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.view")]
 public sealed record MasterView(
     [property: Id(0)] long Epoch,
-    [property: Id(1)] Guid History,
+    [property: Id(1)] Guid Timeline,
     [property: Id(2)] MasterId Primary,
     [property: Id(3)] MasterId? Other,
     [property: Id(4)] bool OtherInSync,
     [property: Id(5)] bool IsForced = false,
-    [property: Id(6)] bool IsContested = false,
-    [property: Id(7)] RestartReservation? Reservation = null,
+    [property: Id(6)] bool IsSplitBrain = false,
+    [property: Id(7)] RestartGrace? RestartGrace = null,
     [property: Id(8)] Maintenance? Maintenance = null,
     [property: Id(9)] Guid ClusterIdentity = default
 )
@@ -77,7 +77,7 @@ public sealed record MasterView(
             return NodeRole.Primary;
         }
 
-        return node == Other?.Name ? RoleOf(Other) : NodeRole.Copies;
+        return node == Other?.Name ? RoleOf(Other) : NodeRole.Cache;
     }
 
     /// <summary>Returns the role of that master in this view.</summary>
@@ -93,18 +93,18 @@ public sealed record MasterView(
             return OtherInSync ? NodeRole.Secondary : NodeRole.Learner;
         }
 
-        return NodeRole.Copies;
+        return NodeRole.Cache;
     }
 
     /// <summary>
     /// Returns whether <paramref name="master"/>, whose store remembers this view, may hold acknowledged writes that
-    /// the history of <paramref name="otherView"/> lacks. There is no conflict if <paramref name="otherView"/> is of
-    /// another cluster, or if an operator has forced the history of <paramref name="otherView"/> and so accepted the
+    /// the timeline of <paramref name="otherView"/> lacks. There is no conflict if <paramref name="otherView"/> is of
+    /// another cluster, or if an operator has forced the timeline of <paramref name="otherView"/> and so accepted the
     /// loss.
     /// </summary>
     public bool ConflictsWith(MasterView otherView, MasterId master)
     {
-        return History != otherView.History
+        return Timeline != otherView.Timeline
             && !otherView.IsForced
             && ClusterIdentity == otherView.ClusterIdentity
             && InSyncSet.Any(member => member.StoreId == master.StoreId);
@@ -119,14 +119,14 @@ public sealed record MasterView(
             text += OtherInSync ? $" + {Other}" : $", learner {Other}";
         }
 
-        if (IsContested)
+        if (IsSplitBrain)
         {
-            text += ", contested";
+            text += ", split brain";
         }
 
-        if (Reservation is not null)
+        if (RestartGrace is not null)
         {
-            text += $", reserved for {Reservation.Name}";
+            text += $", restart grace for {RestartGrace.Name}";
         }
 
         return text;
@@ -134,15 +134,15 @@ public sealed record MasterView(
 }
 
 /// <summary>
-/// Reserves the role of a stopped master. The registry chooses no learner until that master is back or the reservation
-/// expires.
+/// Reserves the role of a stopped master. The registry chooses no learner until that master is back or the grace period
+/// ends.
 /// </summary>
 /// <param name="Name">The master's name, for messages.</param>
 /// <param name="StoreId">The master's store.</param>
 /// <param name="AppliedThrough">The position up to which the master had applied the log.</param>
 /// <param name="Duration">The longest wait, on the registry's clock.</param>
-[GenerateSerializer, Immutable, Alias("diststore.restartreservation")]
-public sealed record RestartReservation(
+[GenerateSerializer, Immutable, Alias("diststore.restartgrace")]
+public sealed record RestartGrace(
     [property: Id(0)] string Name,
     [property: Id(1)] Guid StoreId,
     [property: Id(2)] LogPosition AppliedThrough,

@@ -15,7 +15,6 @@ internal sealed class DatagramChannel(
         clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
     private readonly ulong _ownSenderId = DatagramCodec.SenderOf(name);
 
-    /// <summary>Multicasts a who-has query for the entry with this key.</summary>
     public void SendWhoHas(ulong requestId, string key, bool includingLocalOnly, bool asksEveryNode)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];

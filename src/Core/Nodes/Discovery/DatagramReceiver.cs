@@ -78,7 +78,7 @@ internal sealed class DatagramReceiver(
     {
         foreach (ChangedKey change in invalidation.Changes)
         {
-            roleManager.Copies.OnChanged(change);
+            roleManager.LocalCache.OnChanged(change);
         }
 
         gatewayFeed.OnInvalidation(invalidation.Changes.AsSpan());

@@ -49,7 +49,7 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
             found.RemainingTimeToLive,
             found.CompleteThrough,
             found.Age,
-            History: found.History
+            Timeline: found.Timeline
         );
     }
 }

@@ -50,7 +50,6 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
         }
     }
 
-    /// <summary>Records a response of the node <paramref name="sender"/>.</summary>
     public void OnResponse(string sender, DatagramType type, ulong id)
     {
         context.Instruments.AnswerReceived();

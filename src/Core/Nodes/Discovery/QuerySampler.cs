@@ -21,7 +21,6 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
     /// <summary>Returns whether queries are sampled in a cluster of this size.</summary>
     public static bool IsSampling(int memberCount) => memberCount > SampleSize;
 
-    /// <summary>Creates the sampler of a node.</summary>
     public static QuerySampler Of(ulong self, int memberCount, bool isMaster, bool holdsLocalOnly)
     {
         if (isMaster || !IsSampling(memberCount))
@@ -45,7 +44,6 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
         return hash <= MaxHash;
     }
 
-    /// <summary>Returns whether the node handles a who-has query.</summary>
     public bool Accepts(in Datagram query)
     {
         bool mayHoldLocalOnly = HoldsLocalOnly && query.IncludingLocalOnly;

@@ -39,7 +39,7 @@ internal sealed class WhoHasResponder(
         if (age <= context.Settings.MaxStaleness)
         {
             // A node outside the sample also gets here if it has local-only entries (see QuerySampler.Accepts). Such a
-            // node does not offer its copy.
+            // node does not offer its cached entry.
             if (query.AsksEveryNode || sampler.IsSampled(id))
             {
                 channel.SendResponse(sender, id, DatagramType.Have);

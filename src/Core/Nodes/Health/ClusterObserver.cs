@@ -237,7 +237,7 @@ internal sealed class ClusterObserver(
         return view.InSyncSet.Select(static master => master.Name);
     }
 
-    // Returns the in-sync masters whose stores have not replied, and a master with a restart reservation.
+    // Returns the in-sync masters whose stores have not replied, and a master with a restart grace.
     private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> repliedStoreIds)
     {
         DateTimeOffset now = context.UtcNow;
@@ -252,9 +252,9 @@ internal sealed class ClusterObserver(
             AddIfMissing(master.Name, master.StoreId);
         }
 
-        if (view.Reservation is { } reservation)
+        if (view.RestartGrace is { } grace)
         {
-            AddIfMissing(reservation.Name, reservation.StoreId);
+            AddIfMissing(grace.Name, grace.StoreId);
         }
 
         return missing.ToFrozenDictionary();
@@ -270,9 +270,9 @@ internal sealed class ClusterObserver(
     }
 
     // True if an operator has announced maintenance for this master, and the master has then stopped in an orderly way.
-    // Only such a stop leaves a restart reservation in the view. A master that is cut off or killed counts as failed.
+    // Only such a stop leaves a restart grace in the view. A master that is cut off or killed counts as failed.
     private static bool IsInMaintenance(MasterView view, Guid storeId) =>
-        view.Reservation?.StoreId == storeId
+        view.RestartGrace?.StoreId == storeId
         && Maintenance.All(view.Maintenance).Any(maintenance => maintenance.StoreId == storeId);
 
     private async Task CheckRegistryAsync()

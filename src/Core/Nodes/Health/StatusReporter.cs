@@ -13,7 +13,7 @@ namespace Diststore.Core.Nodes.Health;
 internal sealed class StatusReporter(
     NodeContext context,
     RoleManager roleManager,
-    LocalCache copies,
+    LocalCache cache,
     ClusterObserver observer,
     RoleChanges roleChanges
 )
@@ -85,7 +85,7 @@ internal sealed class StatusReporter(
         StoreState state = store.State;
         IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
         List<string> warnings = CollectWarnings(quarantined);
-        long replicatedKeys = CountsStoreInsteadOfCopies() ? state.Entries : copies.Count;
+        long replicatedKeys = CountsStoreInsteadOfCache() ? state.Entries : cache.Count;
         VoterReport voters = context.Settings.Voters();
         return new PingReply(
             context.Self,
@@ -99,7 +99,7 @@ internal sealed class StatusReporter(
             roleManager.Role,
             roleChanges.IsStopping,
             roleManager.Learner?.Report,
-            state.History,
+            state.Timeline,
             state.SyncPosition,
             state.CompactedThrough,
             roleManager.Primary?.Problems,
@@ -127,7 +127,7 @@ internal sealed class StatusReporter(
     {
         if (ping is null)
         {
-            NodeRole expectedRole = newestView?.RoleOf(name) ?? NodeRole.Copies;
+            NodeRole expectedRole = newestView?.RoleOf(name) ?? NodeRole.Cache;
             return new NodeStatus(
                 name,
                 expectedRole,
@@ -175,7 +175,7 @@ internal sealed class StatusReporter(
             .. quarantined.Select(static store => store.Warning),
             .. roleManager.Scrubber.Warnings,
         ];
-        if (!context.Settings.IsEligible && roleManager.Role != NodeRole.Copies)
+        if (!context.Settings.IsEligible && roleManager.Role != NodeRole.Cache)
         {
             warnings.Add(
                 "this node is a master despite Masters:Eligible=false, because it had the newest data; "
@@ -194,14 +194,15 @@ internal sealed class StatusReporter(
         return warnings;
     }
 
-    // Returns the latest position that this node knows to be committed: the store's applied position or the copies'
-    // CompleteThrough, whichever is higher. A position counts only if it belongs to the history of the store's view.
+    // Returns the latest position that this node knows to be committed: the store's applied position or the local
+    // cache's CompleteThrough, whichever is higher. A position counts only if it belongs to the timeline of the store's
+    // view.
     private LogPosition FindCommitted(StoreState state)
     {
-        Guid? history = state.View?.History;
-        LogPosition applied = state.History == history ? state.Applied : LogPosition.Zero;
-        LocalCache.CopyState copyState = copies.CurrentState;
-        if (copyState.History == history && copyState.CompleteThrough is { } through && through > applied)
+        Guid? timeline = state.View?.Timeline;
+        LogPosition applied = state.Timeline == timeline ? state.Applied : LogPosition.Zero;
+        LocalCache.CacheState cacheState = cache.CurrentState;
+        if (cacheState.Timeline == timeline && cacheState.CompleteThrough is { } through && through > applied)
         {
             return through;
         }
@@ -209,8 +210,8 @@ internal sealed class StatusReporter(
         return applied;
     }
 
-    // True if a ping reply counts the keys in the store; false if it counts the copies.
-    private bool CountsStoreInsteadOfCopies()
+    // True if a ping reply counts the keys in the store; false if it counts the cached entries.
+    private bool CountsStoreInsteadOfCache()
     {
         if (roleManager.ReadSource.IsFromStore || roleManager.Role == NodeRole.Learner)
         {

@@ -45,10 +45,10 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
                 return source.Age(context.Time);
             }
 
-            LocalCache.CopyState copies = roleManager.Copies.CurrentState;
-            if (source.Kind == ReadSourceKind.Copies && copies.CompleteThrough is not null)
+            LocalCache.CacheState cacheState = roleManager.LocalCache.CurrentState;
+            if (source.Kind == ReadSourceKind.LocalCache && cacheState.CompleteThrough is not null)
             {
-                return copies.CurrentAsOf.Age(context.Time);
+                return cacheState.CurrentAsOf.Age(context.Time);
             }
 
             return null;
@@ -133,9 +133,9 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     private bool HasAllChanges(GatewayInvalidationRequest request) =>
         PositionOf(request)?.Sequence >= roleManager.Changes.End.Sequence && CountMissedInvalidations(request) == 0;
 
-    // Returns the position through which the gateway has all changes; null if it follows another history.
+    // Returns the position through which the gateway has all changes; null if it follows another timeline.
     private LogPosition? PositionOf(GatewayInvalidationRequest request) =>
-        request.History == roleManager.Changes.History ? request.Since : null;
+        request.Timeline == roleManager.Changes.Timeline ? request.Since : null;
 
     // The number of invalidations that have arrived by datagram since the gateway last polled this node. Each
     // incarnation of a node has its own numbering, so the result is 0 if the gateway last polled another one.

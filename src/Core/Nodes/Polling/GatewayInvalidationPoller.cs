@@ -5,23 +5,23 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Nodes.Polling;
 
 /// <summary>
-/// Keeps a gateway's copies fresh: polls a node for changes. The node delays its reply until the next change, for at
-/// most a quarter of the staleness bound. So the gateway learns of changes within milliseconds. The copies are current
+/// Keeps a gateway's local cache fresh: polls a node for changes. The node delays its reply until the next change, for
+/// at most a quarter of the staleness bound. So the gateway learns of changes within milliseconds. The cache is current
 /// as of the time at which the poll was <em>sent</em>, minus the age of the node's data in the reply.
 /// </summary>
-/// <param name="copies">The copies.</param>
-/// <param name="stalenessBound">The maximum age of a copy.</param>
+/// <param name="cache">The local cache.</param>
+/// <param name="stalenessBound">The maximum age of a cached entry.</param>
 /// <param name="time">The clock.</param>
 /// <param name="poll">Polls a node, with a timeout. Returns <see langword="null"/> if the node fails.</param>
 internal sealed class GatewayInvalidationPoller(
-    LocalCache copies,
+    LocalCache cache,
     TimeSpan stalenessBound,
     TimeProvider time,
     Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll
 )
 {
     // The two constants below divide the staleness bound. A node may delay its reply for 1/4 of the bound, and the data
-    // in the reply may be 1/3 of the bound old. The copies are oldest just before a reply arrives. Their age is then
+    // in the reply may be 1/3 of the bound old. The cache is oldest just before a reply arrives. Its age is then
     // the previous poll's wait (1/4), plus the age in the previous reply (1/3), plus this poll's wait (1/4). The
     // remaining 1/6 of the bound is for the network.
     private const int PollWaitDivisor = 4;
@@ -97,10 +97,10 @@ internal sealed class GatewayInvalidationPoller(
 
     private async Task<GatewayInvalidationReply?> PollAsync(bool mayWait)
     {
-        LocalCache.CopyState state = copies.CurrentState;
+        LocalCache.CacheState state = cache.CurrentState;
         TimeSpan wait = mayWait ? PollWait : TimeSpan.Zero;
         var request = new GatewayInvalidationRequest(
-            state.History,
+            state.Timeline,
             state.CompleteThrough,
             wait,
             MaxAge: MaxNodeDataAge,
@@ -113,7 +113,7 @@ internal sealed class GatewayInvalidationPoller(
         }
 
         _lastInvalidation = reply.LastInvalidation;
-        copies.Advance(state, reply.Page, sentAt);
+        cache.Advance(state, reply.Page, sentAt);
         return reply;
     }
 }

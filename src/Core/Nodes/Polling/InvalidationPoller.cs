@@ -45,9 +45,9 @@ internal sealed class InvalidationPoller
     /// <summary>The time since the last successful poll, or since the node entered its view. Thread-safe.</summary>
     public TimeSpan FailingTime => _context.Time.GetElapsedTime(Volatile.Read(ref _failingSince));
 
-    // The polls must meet two time limits. Copies may be MaxStaleness old. And each poll carries this node's report on
-    // whether it has local-only entries, which is valid for LocalOnlyBound. LocalOnlyBound is never longer than
-    // MaxStaleness, so it decides.
+    // The polls must meet two time limits. Cached entries may be MaxStaleness old. And each poll carries this node's
+    // report on whether it has local-only entries, which is valid for LocalOnlyBound. LocalOnlyBound is never longer
+    // than MaxStaleness, so it decides.
     private TimeSpan Period => _context.Settings.LocalOnlyBound / PollsPerTimeLimit;
 
     // A third of the staleness bound, but at least MinReplyTimeout and at most Settings.ReplyTimeout. The data's age
@@ -115,12 +115,12 @@ internal sealed class InvalidationPoller
 
             bool isSecondary = _roleManager.Role == NodeRole.Secondary;
             LocalEntriesReport report = _roleManager.LocalEntries.CreateReport(_primaryTimestamp);
-            LocalCache.CopyState copies = _roleManager.Copies.CurrentState;
+            LocalCache.CacheState cacheState = _roleManager.LocalCache.CurrentState;
             var request = new InvalidationRequest(
                 view.Epoch,
                 isSecondary,
-                copies.History,
-                copies.CompleteThrough,
+                cacheState.Timeline,
+                cacheState.CompleteThrough,
                 report
             );
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(_context.Time);
@@ -150,7 +150,7 @@ internal sealed class InvalidationPoller
                 return await _roleManager.Replication.OnInvalidationsAsync(view, reply, sentAt);
             }
 
-            _roleManager.OnInvalidations(copies, page, sentAt);
+            _roleManager.OnInvalidations(cacheState, page, sentAt);
             if (page.IsComplete)
             {
                 return true;

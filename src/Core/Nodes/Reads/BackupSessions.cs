@@ -17,14 +17,12 @@ internal sealed class BackupSessions(NodeContext context)
     /// <summary>The limit of concurrent backups.</summary>
     public const int MaxOpen = 2;
 
-    /// <summary>The size of one part in bytes.</summary>
     public const int PartBytes = 512 << 10;
 
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
 
     private readonly Dictionary<Guid, Session> _openSessions = [];
 
-    /// <summary>Starts a backup.</summary>
     public BackupStart Start()
     {
         if (_openSessions.Count >= MaxOpen)
@@ -103,7 +101,7 @@ internal sealed class BackupSessions(NodeContext context)
         }
         catch (StoreFailedException e)
         {
-            // The store is damaged. The pipe passes the error to ReadAsync. The rethrow ends this node.
+            // The store is damaged. The pipe passes the error to ReadAsync. The rethrow stops this node.
             await session.Pipe.Writer.CompleteAsync(e);
             throw;
         }

@@ -6,13 +6,13 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Handles reads at a gateway. Serves fresh copies from memory, and fetches other entries from a node. Keeps a copy of
+/// Handles reads at a gateway. Serves fresh entries from the local cache, and fetches other entries from a node. Caches
 /// a fetched entry, unless a newer change of the key may exist. Concurrent misses for the same key share one call.
 /// Thread-safe.
 /// </summary>
-/// <param name="copies">The copies; <see langword="null"/> if the gateway keeps none.</param>
+/// <param name="cache">The local cache; <see langword="null"/> if the gateway has none.</param>
 /// <param name="name">The gateway's name, which results carry.</param>
-/// <param name="stalenessBound">The maximum age of a copy, unless the read sets another one.</param>
+/// <param name="stalenessBound">The maximum age of a cached entry, unless the read sets another one.</param>
 /// <param name="time">The clock.</param>
 /// <param name="fetch">Reads a key from the cluster.</param>
 /// <param name="fetchMany">
@@ -20,7 +20,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// keys, but returns at least one.
 /// </param>
 internal sealed class CachedReads(
-    LocalCache? copies,
+    LocalCache? cache,
     string name,
     TimeSpan stalenessBound,
     TimeProvider time,
@@ -48,10 +48,9 @@ internal sealed class CachedReads(
         )
     );
 
-    /// <summary>Reads a key.</summary>
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options)
     {
-        if (copies is null)
+        if (cache is null)
         {
             return fetch(key, options);
         }
@@ -63,8 +62,8 @@ internal sealed class CachedReads(
             options = options with { MaxAge = null };
         }
 
-        // A strong read never uses a copy. A default LookupResult is a miss.
-        LookupResult found = options.IsStrong ? default : copies.Find(key);
+        // A strong read never uses the local cache. A default LookupResult is a miss.
+        LookupResult found = options.IsStrong ? default : cache.Find(key);
         if (found.ToResult(options, stalenessBound, name) is { } hit)
         {
             return new ValueTask<ReadResult>(hit);
@@ -84,9 +83,9 @@ internal sealed class CachedReads(
         ReadResult[] results = FindMany(query);
         bool hasAll = results.All(static result => MultiGetResult.IsKnown(result));
 
-        // OnlyIfCached forbids a fetch, except at a gateway that keeps no copies. Such a gateway forwards the read with
-        // the option, and the node answers only from its own data.
-        bool mayFetch = copies is null || !query.Options.OnlyIfCached;
+        // OnlyIfCached forbids a fetch, except at a gateway without a local cache. Such a gateway forwards the read
+        // with the option, and the node answers only from its own data.
+        bool mayFetch = cache is null || !query.Options.OnlyIfCached;
         if (!hasAll && mayFetch)
         {
             // FillAsync calls FindMany again after it has waited for its limiter, because another read may have fetched
@@ -95,7 +94,7 @@ internal sealed class CachedReads(
                 query,
                 MultiGetRequest.MaxValueBytes,
                 () => FindMany(query),
-                keys => FetchAndKeepAsync(query.Options, options => fetchMany(new MultiGetRequest(keys, options)))
+                keys => FetchAndCacheAsync(query.Options, options => fetchMany(new MultiGetRequest(keys, options)))
             );
         }
 
@@ -104,11 +103,11 @@ internal sealed class CachedReads(
 
     private ReadResult[] FindMany(MultiGetRequest query) => [.. query.Keys.Select(key => Find(key, query.Options))];
 
-    // Looks up one key of a multi-get. A multi-get returns expiry times, so a copy without its expiry time counts as a
-    // miss.
+    // Looks up one key of a multi-get. A multi-get returns expiry times, so a cached entry without its expiry time
+    // counts as a miss.
     private ReadResult Find(string key, ReadOptions options)
     {
-        LookupResult found = copies?.Find(key) ?? default;
+        LookupResult found = cache?.Find(key) ?? default;
         if (found.ToResult(options, stalenessBound, name) is { } hit && !MultiGet.LacksExpiryTime(hit))
         {
             return hit;
@@ -119,14 +118,16 @@ internal sealed class CachedReads(
 
     private ReadResult NotCached(in LookupResult found)
     {
-        string detail = found.Entry is null ? "this gateway does not have this key" : "this gateway's copy is too old";
+        string detail = found.Entry is null
+            ? "this gateway does not have this key"
+            : "this gateway's cached entry is too old";
         return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail);
     }
 
     private async Task<ReadResult> HandleMissAsync(string key, ReadOptions options)
     {
         // Only reads with the default consistency share a fetch.
-        if (!options.AcceptsAnyCopy || options.MaxStale > TimeSpan.Zero)
+        if (!options.AcceptsAnyAge || options.MaxStale > TimeSpan.Zero)
         {
             return await FetchAsync(key, options);
         }
@@ -134,7 +135,7 @@ internal sealed class CachedReads(
         ReadResult result = await JoinFetchAsync(key, options, out bool joinedEarlierFetch);
         if (joinedEarlierFetch && !IsReplicated(result))
         {
-            // The shared fetch began before this read, so its "not found" or local-only entry may be outdated. The next
+            // The shared fetch began before this read, so its "not found" or local-only entry may be stale. The next
             // shared fetch begins after this read has arrived, so one repetition is enough.
             return await JoinFetchAsync(key, options, out _);
         }
@@ -161,18 +162,18 @@ internal sealed class CachedReads(
 
     private async Task<ReadResult> FetchAsync(string key, ReadOptions options)
     {
-        ReadResult[] results = await FetchAndKeepAsync(options, async readOptions => [await fetch(key, readOptions)]);
+        ReadResult[] results = await FetchAndCacheAsync(options, async readOptions => [await fetch(key, readOptions)]);
         return results[0];
     }
 
-    // Fetches entries, and keeps copies if possible. An entry can be too old for this gateway, if the node has a longer
+    // Fetches entries, and caches them if possible. An entry can be too old for this gateway, if the node has a longer
     // staleness bound or if this gateway already knows a later change. The entries are then fetched again with a
     // MaxAge.
-    private async Task<ReadResult[]> FetchAndKeepAsync(ReadOptions options, Func<ReadOptions, Task<ReadResult[]>> read)
+    private async Task<ReadResult[]> FetchAndCacheAsync(ReadOptions options, Func<ReadOptions, Task<ReadResult[]>> read)
     {
         long sentAt = time.GetTimestamp();
         ReadResult[] results = await read(options);
-        if (options.AcceptsAnyCopy && FindRequiredMaxAge(results, options) is { } maxAge)
+        if (options.AcceptsAnyAge && FindRequiredMaxAge(results, options) is { } maxAge)
         {
             sentAt = time.GetTimestamp();
             results = await read(options with { MaxAge = maxAge < stalenessBound ? maxAge : stalenessBound });
@@ -180,7 +181,7 @@ internal sealed class CachedReads(
 
         // The age counts from the time at which the request was sent.
         TimeSpan elapsed = time.GetElapsedTime(sentAt);
-        return [.. results.Select(result => KeepCopyAndAddElapsed(result, options, elapsed))];
+        return [.. results.Select(result => CacheAndAddElapsed(result, options, elapsed))];
     }
 
     // Returns the MaxAge for a second fetch: the lowest that any result needs. Returns null if no result needs a second
@@ -188,17 +189,17 @@ internal sealed class CachedReads(
     private TimeSpan? FindRequiredMaxAge(ReadResult[] results, ReadOptions options)
     {
         TimeSpan readBound = options.EffectiveBound(stalenessBound);
-        return results.Min(result => IsReplicated(result) ? copies?.MaxAgeForRefetch(result, readBound) : null);
+        return results.Min(result => IsReplicated(result) ? cache?.MaxAgeForRefetch(result, readBound) : null);
     }
 
-    // Keeps a copy of the entry if possible. Returns the result with its age and remaining time to live corrected by
+    // Caches the entry if possible. Returns the result with its age and remaining time to live corrected by
     // the time that has elapsed since the request was sent.
-    private ReadResult KeepCopyAndAddElapsed(ReadResult result, ReadOptions options, TimeSpan elapsed)
+    private ReadResult CacheAndAddElapsed(ReadResult result, ReadOptions options, TimeSpan elapsed)
     {
         TimeSpan? timeToLive = result.RemainingTimeToLive - elapsed;
         if (result is { Origin: { } origin, Entry: { } entry } && !options.NoStore)
         {
-            copies?.TryAdd(entry, origin.History, origin.CompleteThrough, timeToLive);
+            cache?.TryAdd(entry, origin.Timeline, origin.CompleteThrough, timeToLive);
         }
 
         return result with

@@ -5,21 +5,21 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Reads;
 
-/// <summary>Finds replicated keys in this node's copies or store. Thread-safe; takes no lock.</summary>
-internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, LocalCache copies)
+/// <summary>Finds replicated keys in this node's local cache or store. Thread-safe; takes no lock.</summary>
+internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, LocalCache cache)
 {
-    /// <summary>Finds an entry in the copies or, on an in-sync master, in the store.</summary>
+    /// <summary>Finds an entry in the local cache or, on an in-sync master, in the store.</summary>
     public ValueTask<LookupResult> FindAsync(string key)
     {
-        // ReadSource says whether this node serves its store or its copies, and how fresh that data is. ReadSource must
-        // be read before the entry. Otherwise it could describe data that is newer than the entry.
+        // ReadSource says whether this node serves its store or its local cache, and how fresh that data is. ReadSource
+        // must be read before the entry. Otherwise it could describe data that is newer than the entry.
         ReadSource source = roleManager.ReadSource;
         switch (source.Kind)
         {
             case ReadSourceKind.None:
                 return default;
-            case ReadSourceKind.Copies:
-                return new ValueTask<LookupResult>(copies.Find(key));
+            case ReadSourceKind.LocalCache:
+                return new ValueTask<LookupResult>(cache.Find(key));
             default: // the store of an in-sync master
                 LogPosition applied = context.State.Applied;
                 ValueTask<Entry?> read = context.Store.ReadAsync(key);
@@ -40,8 +40,8 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
         {
-            IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync([key]);
-            return ExistsUnexpired(heads[0], source) ? source.Age(context.Time) : null;
+            IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync([key]);
+            return ExistsUnexpired(headers[0], source) ? source.Age(context.Time) : null;
         }
 
         LookupResult found = await FindAsync(key);
@@ -66,7 +66,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         long bytes = 0;
         foreach (string key in keys)
         {
-            // Completes synchronously, because copies are in memory.
+            // Completes synchronously, because the local cache is in memory.
             LookupResult next = await FindAsync(key);
             bytes += next.Entry?.SizeBytes ?? 0;
             if (found.Count > 0 && bytes > maxBytes)
@@ -80,28 +80,30 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         return found;
     }
 
-    /// <summary>Returns for each key whether this node has it. Has no effect on which copies are evicted.</summary>
+    /// <summary>
+    /// Returns for each key whether this node has it. Has no effect on which cached entries are evicted.
+    /// </summary>
     public async ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys)
     {
         ReadSource source = roleManager.ReadSource;
         if (!source.IsFromStore)
         {
-            return [.. keys.Select(copies.Contains)];
+            return [.. keys.Select(cache.Contains)];
         }
 
-        IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync(keys);
-        return [.. heads.Select(head => ExistsUnexpired(head, source))];
+        IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync(keys);
+        return [.. headers.Select(header => ExistsUnexpired(header, source))];
     }
 
-    // The head is an entry without its value. If it is unknown whether the entry has expired, the result is false.
-    private bool ExistsUnexpired(EntryHead? head, ReadSource source)
+    // If it is unknown whether the entry has expired, the result is false.
+    private bool ExistsUnexpired(EntryHeader? header, ReadSource source)
     {
-        if (head is null || head.IsTombstone)
+        if (header is null || header.IsTombstone)
         {
             return false;
         }
 
-        if (head.ExpiresAt is { } expiresAt)
+        if (header.ExpiresAt is { } expiresAt)
         {
             return RemainingTimeToLiveOf(expiresAt, source) > TimeSpan.Zero;
         }
@@ -124,21 +126,21 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         TimeSpan age = source.Age(context.Time);
         if (entry is null || entry.IsTombstone)
         {
-            return new LookupResult(Entry: null, age, applied, source.History);
+            return new LookupResult(Entry: null, age, applied, source.Timeline);
         }
 
         if (entry.ExpiresAt is not { } expiresAt)
         {
-            return new LookupResult(entry, age, applied, source.History);
+            return new LookupResult(entry, age, applied, source.Timeline);
         }
 
         TimeSpan? timeToLive = RemainingTimeToLiveOf(expiresAt, source);
         if (timeToLive > TimeSpan.Zero)
         {
-            return new LookupResult(entry, age, applied, source.History, timeToLive);
+            return new LookupResult(entry, age, applied, source.Timeline, timeToLive);
         }
 
         // The entry has expired, or this node cannot tell.
-        return new LookupResult(Entry: null, age, applied, source.History, IsExpiryUnknown: timeToLive is null);
+        return new LookupResult(Entry: null, age, applied, source.Timeline, IsExpiryUnknown: timeToLive is null);
     }
 }

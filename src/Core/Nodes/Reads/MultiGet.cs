@@ -22,7 +22,7 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
 
     /// <summary>
     /// True if the entry expires, but this process knows only its remaining time to live and not its expiry time. A
-    /// process keeps such a copy after its own client has written the entry, because only the primary assigns expiry
+    /// process caches such an entry after its own client has written it, because only the primary assigns expiry
     /// times. A multi-get returns expiry times, so it must fetch such an entry.
     /// </summary>
     public static bool LacksExpiryTime(in ReadResult read) =>

@@ -30,7 +30,6 @@ internal sealed class ReadDispatcher(
 {
     private string Name => context.Name;
 
-    /// <summary>Reads one key.</summary>
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
         if (options.IsStrong)
@@ -58,7 +57,7 @@ internal sealed class ReadDispatcher(
     {
         if (query.Options.IsStrong && query.Keys.Length > 0)
         {
-            if (TryReadUnderLease(query.Keys) is { } entries)
+            if (TryReadUnderReadLease(query.Keys) is { } entries)
             {
                 return MultiGetResult.OfSnapshot(entries, Name, query.Keys.Length);
             }
@@ -102,7 +101,7 @@ internal sealed class ReadDispatcher(
         LookupResult found = await localLookup.FindAsync(key);
 
         // This node may hold an entry that is too old, or may not know whether the entry has expired. A poll of the
-        // primary can settle both.
+        // primary can resolve both.
         bool needsConfirmation = ToHit(found, options: default) is null && HoldsPossiblyLiveEntry(found);
         if (needsConfirmation && await context.OnSchedulerAsync(poller.RefreshAsync))
         {
@@ -182,9 +181,9 @@ internal sealed class ReadDispatcher(
     private ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
         LogPosition applied = context.State.Applied;
-        Guid history = roleManager.ReadSource.History;
+        Guid timeline = roleManager.ReadSource.Timeline;
         bool mayReadHere = !options.OnlyIfCached && applied.Sequence >= options.MinSequence;
-        Entry?[]? entries = mayReadHere ? TryReadUnderLease([key]) : null;
+        Entry?[]? entries = mayReadHere ? TryReadUnderReadLease([key]) : null;
 
         // This read is not forwarded. But every strong read reports Forwarding.Request, which means that the read
         // demanded more than the default consistency.
@@ -196,7 +195,7 @@ internal sealed class ReadDispatcher(
                     entry,
                     Name,
                     Forwarding: Forwarding.Request,
-                    Origin: options.IncludesOrigin ? new Origin(history, applied) : null,
+                    Origin: options.IncludesOrigin ? new Origin(timeline, applied) : null,
                     RemainingTimeToLive: entry.ExpiresAt - context.UtcNow
                 )
             );
@@ -215,11 +214,15 @@ internal sealed class ReadDispatcher(
         return new ValueTask<ReadResult>(ForwardAsync(key, options, Forwarding.Request, cancellationToken));
     }
 
-    // The short way of strong reads: the primary reads its memory on the caller's thread. Returns an element for each
+    // The fast path of strong reads: the primary reads its memory on the caller's thread. Returns an element for each
     // key, which is null if the key does not exist. Returns null if the read must go through the node's scheduler.
-    private Entry?[]? TryReadUnderLease(string[] keys)
+    private Entry?[]? TryReadUnderReadLease(string[] keys)
     {
-        if (roleManager.Views.Active is not { } view || !IsReadyPrimaryIn(view) || !roleManager.Lease.IsHeldIn(view))
+        if (
+            roleManager.Views.Active is not { } view
+            || !IsReadyPrimaryIn(view)
+            || !roleManager.ReadLease.IsHeldIn(view)
+        )
         {
             return null;
         }
@@ -231,7 +234,7 @@ internal sealed class ReadDispatcher(
         }
         catch (StoreFailedException)
         {
-            return null; // the node knows of the failure, and the long way reports it to the client
+            return null; // the node knows of the failure, and the slow path reports it to the client
         }
 
         // The view must be the same before and after the read. Otherwise this node may have lost its role meanwhile,

@@ -15,7 +15,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// One read takes these steps:
 /// <list type="number">
 /// <item><see cref="ReadDispatcher"/> tries this node's own data first. If the entry is missing or too old, the read
-/// continues here. So does a strong read, unless this node is the primary and holds the lease.</item>
+/// continues here. So does a strong read, unless this node is the primary and holds the read lease.</item>
 /// <item>Concurrent reads of a key share one <em>search</em>, which consists of the following steps.</item>
 /// <item>A node that is not an in-sync master sends a who-has query. It fetches from the first
 /// <em>holder</em>: a node that responds that it has the key.</item>
@@ -103,7 +103,7 @@ internal sealed class ReadPath(
         );
         for (int i = 0; i < results.Length; i++)
         {
-            // A multi-get returns expiry times. A copy may lack its expiry time, so the primary is asked.
+            // A multi-get returns expiry times. A cached entry may lack its expiry time, so the primary is asked.
             if (MultiGet.LacksExpiryTime(results[i]))
             {
                 results[i] = await AskPrimaryAsync(keys[i], options);
@@ -163,7 +163,8 @@ internal sealed class ReadPath(
 
         try
         {
-            // An in-sync master uses the query only to find local-only entries, and not to find holders of a copy.
+            // An in-sync master uses the query only to find local-only entries, and not to find holders of a replicated
+            // entry.
             WhoHasQuery? holderQuery = searchesHolders ? query : null;
             PeerReply? fetched = null;
             if (holderQuery is not null)
@@ -180,7 +181,7 @@ internal sealed class ReadPath(
 
             if (fetched?.Reply.Entry is not null)
             {
-                return KeepCopyAndReturnFound(fetched, options);
+                return CacheAndReturnFound(fetched, options);
             }
 
             return await ResultWithoutReplicatedEntryAsync(fetched, key, options, query);
@@ -231,20 +232,20 @@ internal sealed class ReadPath(
         return
         [
             .. replies.Select(reply =>
-                reply.Reply.Entry is null ? NotFound(reply) : KeepCopyAndReturnFound(reply, options)
+                reply.Reply.Entry is null ? NotFound(reply) : CacheAndReturnFound(reply, options)
             ),
         ];
     }
 
-    // Reads a key from the primary, without looking for copies on other nodes. The who-has query below only looks for a
-    // local-only entry, after the primary has answered "not found".
+    // Reads a key from the primary, without looking for cached entries on other nodes. The who-has query below only
+    // looks for a local-only entry, after the primary has answered "not found".
     private async Task<ReadResult> AskPrimaryAsync(string key, ReadOptions options)
     {
         bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
         PeerReply? fetched = await FetchFromPrimaryAsync(CreateRequestToPrimary(key, options));
         if (fetched?.Reply.Entry is not null)
         {
-            return KeepCopyAndReturnFound(fetched, options);
+            return CacheAndReturnFound(fetched, options);
         }
 
         WhoHasQuery? query = null;
@@ -305,24 +306,24 @@ internal sealed class ReadPath(
 
     private ReadResult NotFound(PeerReply fetched) => NotFound(Name, fetched.Age(context.Time));
 
-    // No copy is kept if the read has the option NoStore, or if the local cache refuses the entry.
-    private ReadResult KeepCopyAndReturnFound(PeerReply fetched, ReadOptions options)
+    // The entry is not cached if the read has the option NoStore, or if the local cache refuses it.
+    private ReadResult CacheAndReturnFound(PeerReply fetched, ReadOptions options)
     {
         FetchReply reply = fetched.Reply;
         TimeSpan? timeToLive = reply.RemainingTimeToLive - fetched.SentAt.Age(context.Time);
-        bool isKept = false;
+        bool isCached = false;
         if (!options.NoStore)
         {
-            isKept = roleManager.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
+            isCached = roleManager.LocalCache.TryAdd(reply.Entry!, reply.Timeline, reply.CompleteThrough, timeToLive);
         }
 
-        var origin = new Origin(reply.History, reply.CompleteThrough);
+        var origin = new Origin(reply.Timeline, reply.CompleteThrough);
         return new ReadResult(
             ReadOutcome.Found,
             reply.Entry,
             Name,
             Age: fetched.Age(context.Time),
-            IsStored: isKept,
+            IsStored: isCached,
             Origin: origin,
             RemainingTimeToLive: timeToLive
         );
@@ -352,9 +353,9 @@ internal sealed class ReadPath(
                 PeerReply? fetched = await FetchAsync("fetch", holder, new FetchRequest(query.Key, StalenessBound));
                 if (fetched is { Reply.Status: FetchStatus.Found } && fetched.Age(context.Time) <= StalenessBound)
                 {
-                    // The holder's entry is outdated if this node already knows a later change of the key, such as a
+                    // The holder's entry is stale if this node already knows a later change of the key, such as a
                     // delete by its own client. The caller then asks the primary.
-                    return roleManager.Copies.IsOutdated(fetched.Reply.Entry!) ? null : fetched;
+                    return roleManager.LocalCache.IsSuperseded(fetched.Reply.Entry!) ? null : fetched;
                 }
             }
             else if (query.MasterHasNone)
@@ -373,7 +374,7 @@ internal sealed class ReadPath(
                 }
 
                 // No master answered: they are unreachable, or their data is too old. A node outside the sample may
-                // still have a fresh copy.
+                // still have a fresh cached entry.
                 queries.SendToAll(query);
             }
         }
@@ -391,7 +392,7 @@ internal sealed class ReadPath(
             PeerReply? fetched = await FetchAsync("ask primary", view.Primary.Name, request);
             if (fetched is { Reply.Status: FetchStatus.Found or FetchStatus.NotFound })
             {
-                return HasOutdatedLocalOnlyList(request, fetched) ? PrimaryAttempt<PeerReply>.Retry : fetched;
+                return HasStaleLocalOnlyList(request, fetched) ? PrimaryAttempt<PeerReply>.Retry : fetched;
             }
 
             // Throttled means that this node had too many calls waiting, and did not call the primary at all.
@@ -424,7 +425,7 @@ internal sealed class ReadPath(
 
     // True if the reply is a "not found" whose list of nodes with local-only entries is too old. Further nodes may have
     // such entries by now, so the read must ask again.
-    private bool HasOutdatedLocalOnlyList(FetchRequest request, PeerReply fetched) =>
+    private bool HasStaleLocalOnlyList(FetchRequest request, PeerReply fetched) =>
         request.IncludesLocalHolders
         && fetched.Reply.Entry is null
         && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;

@@ -48,11 +48,11 @@ internal sealed class ScanPath(
     /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
     public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken)
     {
-        // HistoryBound is the latest log position that the watcher has seen. If this node's view has a lower epoch, the
-        // view is outdated, and the locator first reads the registry's view.
+        // TimelineBound is the last position that the watcher has seen. If this node's view has a lower epoch, the
+        // view is stale, and the locator first reads the registry's view.
         WatchReply? reply = await locator.CallPrimaryAsync<WatchReply>(
             view => WatchOnceAsync(view, query),
-            minEpoch: query.Since.HistoryBound.Epoch,
+            minEpoch: query.Since.TimelineBound.Epoch,
             cancellationToken: cancellationToken
         );
         return reply switch
@@ -62,7 +62,7 @@ internal sealed class ScanPath(
                 ChangesOutcome.Gone,
                 [],
                 Name,
-                "the resume token is too old or belongs to another history; list the keys again"
+                "the resume token is too old or belongs to another timeline; list the keys again"
             ),
             { IsBusy: true } => new ChangesResult(
                 ChangesOutcome.Busy,

@@ -7,10 +7,10 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Finds entries by key and exact version, for the repair of a damaged store. Searches this node's store, its copies,
-/// its pending batches and its quarantined stores. Node scheduler only.
+/// Finds entries by key and exact version, for the repair of a damaged store. Searches this node's store, its local
+/// cache, its pending batches and its quarantined stores. Node scheduler only.
 /// </summary>
-internal sealed class VersionReader(NodeContext context, LocalCache copies)
+internal sealed class VersionReader(NodeContext context, LocalCache cache)
 {
     /// <summary>
     /// Returns the wanted entries in the same order, with <see langword="null"/> for each entry that this node lacks.
@@ -50,10 +50,10 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
             return applied;
         }
 
-        Entry? copy = copies.Find(wanted.Key).Entry;
-        if (wanted.Matches(copy))
+        Entry? cached = cache.Find(wanted.Key).Entry;
+        if (wanted.Matches(cached))
         {
-            return copy;
+            return cached;
         }
 
         IEnumerable<Entry> pendingEntries = context.State.Pending.SelectMany(static batch => batch.Entries);

@@ -66,7 +66,7 @@ internal sealed class PrefixDeletes(
             }
         }
 
-        return await DropCopiesAndReportDoneAsync(
+        return await InvalidateAndReportDoneAsync(
             new DeletedKeys(request.Prefix, resumeAfterKey, deletedThrough.Value),
             deletedCount,
             lastDeletePosition
@@ -105,17 +105,17 @@ internal sealed class PrefixDeletes(
         }
     }
 
-    // A read on this node must not show the deleted keys again. A poll of the primary usually drops their copies, and
-    // is cheap. Only if the poll did not reach lastDeletePosition does OnDeletedAsync search all copies for the prefix,
-    // which keeps the scheduler busy.
-    private async Task<PrefixDeleteResult> DropCopiesAndReportDoneAsync(
+    // A read on this node must not show the deleted keys again. A poll of the primary usually drops their cached
+    // entries, and is cheap. Only if the poll did not reach lastDeletePosition does OnDeletedAsync search the whole
+    // local cache for the prefix, which keeps the scheduler busy.
+    private async Task<PrefixDeleteResult> InvalidateAndReportDoneAsync(
         DeletedKeys deletedKeys,
         long deletedCount,
         LogPosition lastDeletePosition
     )
     {
         await poller.RefreshAsync();
-        await roleManager.Copies.OnDeletedAsync(deletedKeys, lastDeletePosition);
+        await roleManager.LocalCache.OnDeletedAsync(deletedKeys, lastDeletePosition);
         return new PrefixDeleteResult(
             WriteOutcome.Done,
             deletedCount,

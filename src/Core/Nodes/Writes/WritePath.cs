@@ -69,7 +69,8 @@ internal sealed class WritePath(
 
         // A refusal says only that the last attempt was not done. If an earlier attempt may have been done, the
         // outcome stays unknown.
-        bool wasRefused = lastReply?.Status is WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.Outdated;
+        bool wasRefused =
+            lastReply?.Status is WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.PositionExpired;
         if (lastReply is null || wasRefused)
         {
             lastReply = earlierUnknownReply ?? lastReply;
@@ -112,8 +113,8 @@ internal sealed class WritePath(
 
             if (request.IdempotencyToken is not null && IsUnknownWithNewPrimary(reply, view))
             {
-                // Every primary refuses an idempotency token without a Position as outdated. So an attempt with such a
-                // token was certainly not done, even though its reply is missing.
+                // Every primary answers an idempotency token without a Position with PositionExpired. So an attempt
+                // with such a token was certainly not done, even though its reply is missing.
                 earlierUnknownReply = request.IdempotencyToken.Position is null ? null : reply;
                 if (earlierUnknownReply is not null && request.HasScript)
                 {
@@ -127,10 +128,10 @@ internal sealed class WritePath(
         }
     }
 
-    // A new primary counts only if it has the same history. In another history the idempotency record may be lost.
+    // A new primary counts only if it has the same timeline. On another timeline the idempotency record may be lost.
     private static bool IsUnknownWithNewPrimary(WriteReply reply, MasterView view) =>
         reply.Status == WriteOutcome.Unknown
-        && reply.View?.History == view.History
+        && reply.View?.Timeline == view.Timeline
         && reply.View.Primary != view.Primary;
 
     // Returns null if the outcome is unknown. A write for another node waits for _limiter, because forwarded writes
@@ -220,7 +221,7 @@ internal sealed class WritePath(
         return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
     }
 
-    // Updates this node's copies or store, because the client's next read here must see the write.
+    // Updates this node's local cache or store, because the client's next read here must see the write.
     private async Task<WriteResult> UpdateOwnDataAndGetResultAsync(
         PrimaryRequest request,
         WriteReply reply,
@@ -230,7 +231,7 @@ internal sealed class WritePath(
         WriteResult result = ToResult(reply, Name);
         if (!roleManager.Role.IsInSyncMaster())
         {
-            roleManager.Copies.OnWritten(request, result, context.TimeSince(sentAt));
+            roleManager.LocalCache.OnWritten(request, result, context.TimeSince(sentAt));
         }
 
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
@@ -252,7 +253,7 @@ internal sealed class WritePath(
             reply.Version,
             node,
             reply.Detail,
-            reply.View?.History ?? Guid.Empty,
+            reply.View?.Timeline ?? Guid.Empty,
             reply.Results,
             reply.Failed,
             reply.IsReplay,

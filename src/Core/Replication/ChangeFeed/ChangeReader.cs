@@ -7,7 +7,7 @@ namespace Diststore.Core.Replication.ChangeFeed;
 
 /// <summary>The result of scanning the changes after a sequence.</summary>
 /// <param name="Entries">The matching entries with their values, if the filter includes values.</param>
-/// <param name="Heads">The matching entries without their values, if the filter omits values.</param>
+/// <param name="Headers">The matching entries without their values, if the filter omits values.</param>
 /// <param name="Through">The last scanned sequence.</param>
 /// <param name="IsComplete">Whether the scan reached the applied position.</param>
 /// <param name="Applied">The applied position when the scan began.</param>
@@ -21,7 +21,7 @@ namespace Diststore.Core.Replication.ChangeFeed;
 /// </param>
 internal sealed record ChangeScan(
     Entry[] Entries,
-    EntryHead[]? Heads,
+    EntryHeader[]? Headers,
     long Through,
     bool IsComplete,
     LogPosition Applied,
@@ -43,9 +43,9 @@ internal sealed record ChangeScan(
         // the start of the feed. Use the newest epoch that the watcher has seen instead. That epoch may be too low, but
         // all positions that follow are still higher than the result.
         LogPosition last = from;
-        if (Heads is { Length: > 0 })
+        if (Headers is { Length: > 0 })
         {
-            last = Heads[^1].Version;
+            last = Headers[^1].Version;
         }
         else if (Entries.Length > 0)
         {
@@ -131,10 +131,10 @@ internal sealed class ChangeReader(NodeContext context)
     private async Task<ChangeScan?> ReadPageAsync(long since)
     {
         ChangePage page = await context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
-        Entry[] entries = [.. page.Entries.Where(static entry => !InternalKeys.IsInternal(entry.Key))];
+        Entry[] entries = [.. page.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key))];
         return new ChangeScan(
             entries,
-            Heads: null,
+            Headers: null,
             page.Through,
             page.IsComplete,
             page.Applied,
@@ -159,7 +159,7 @@ internal sealed class ChangeReader(NodeContext context)
         IReadOnlyList<IndexedChange> found = index.Find(filter);
         if (found.Count == 0)
         {
-            return CreateScan(index.Page, entries: [], heads: null, later: default, through: index.Page.Through);
+            return CreateScan(index.Page, entries: [], headers: null, later: default, through: index.Page.Through);
         }
 
         return await _filteredReads.JoinAsync(
@@ -185,8 +185,10 @@ internal sealed class ChangeReader(NodeContext context)
         string[] keys = [.. found.Take(maxKeys).Select(static row => row.Key)];
         if (filter.OmitsValues)
         {
-            IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync(keys);
-            (EntryHead[] unchanged, LaterChanges later) = SelectUnchanged(found, heads, static head => head.Version);
+            IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync(keys);
+            (EntryHeader[] unchanged, LaterChanges later) = SelectUnchanged(found, headers, static header =>
+                header.Version
+            );
             return CreateScan(page, entries: [], unchanged, later, page.Through);
         }
 
@@ -196,7 +198,7 @@ internal sealed class ChangeReader(NodeContext context)
 
         // If only some of the matches were read, the scan ends at the last match that was read.
         long through = entries.Count < found.Count ? found[entries.Count - 1].Sequence : page.Through;
-        return CreateScan(page, matches, heads: null, laterChanges, through);
+        return CreateScan(page, matches, headers: null, laterChanges, through);
     }
 
     // Returns the entries that still have the version that the index showed. The entries were read after the index, so
@@ -236,13 +238,13 @@ internal sealed class ChangeReader(NodeContext context)
     private static ChangeScan CreateScan(
         ChangeIndexPage page,
         Entry[] entries,
-        EntryHead[]? heads,
+        EntryHeader[]? headers,
         LaterChanges later,
         long through
     ) =>
         new(
             entries,
-            heads,
+            headers,
             through,
             page.IsComplete && through == page.Through,
             page.Applied,

@@ -35,7 +35,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         }
 
         // If the watcher has seen a higher epoch, this node may have been deposed.
-        LogPosition latestSeen = query.Since.HistoryBound;
+        LogPosition latestSeen = query.Since.TimelineBound;
         if (latestSeen.Epoch > primary.View.Epoch && !await primary.IsViewStillStoredAsync())
         {
             return NotPrimary();
@@ -44,7 +44,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         if (latestSeen.Epoch > primary.View.Epoch)
         {
             // The registry still stores this node's view, so no primary of this cluster had that epoch. The resume
-            // token belongs to a lost history or to another cluster.
+            // token belongs to a lost timeline or to another cluster.
             return Gone;
         }
 
@@ -114,7 +114,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             return Page(EmptyPage(since));
         }
 
-        // HasEnded is checked after the scan, because the role may end during it, and another history may begin.
+        // HasEnded is checked after the scan, because the role may end during it, and another timeline may begin.
         ChangeScan? scan = await _reader.ScanAsync(since.Position.Sequence, filter);
         if (primary.HasEnded)
         {
@@ -131,15 +131,15 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         return mayMissTombstones ? Gone : Page(ResultOf(scan, since));
     }
 
-    // True if the watcher cannot continue from its resume token, for one of two reasons. Either since.HistoryBound, the
+    // True if the watcher cannot continue from its position, for one of two reasons. Either since.TimelineBound, the
     // latest position that the watcher has seen, is not in this log. Or tombstones after since.CompactionBound were
     // purged.
     private bool IsGone(ResumeToken since, StoreState state)
     {
         // The watcher followed another log if this log has a different epoch at the sequence of since.Position. If
-        // since.Position equals since.HistoryBound, the checks of HistoryBound below find that out instead.
+        // since.Position equals since.TimelineBound, the checks of TimelineBound below find that out instead.
         bool isOfAnotherLog =
-            since.Position != since.HistoryBound
+            since.Position != since.TimelineBound
             && state.Epochs.PositionAt(since.Position.Sequence) is { } position
             && position != since.Position;
         if (isOfAnotherLog)
@@ -147,11 +147,11 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             return true;
         }
 
-        if (since.HistoryBound.Sequence > state.Applied.Sequence)
+        if (since.TimelineBound.Sequence > state.Applied.Sequence)
         {
             // The watcher is ahead of this store. The store can still catch up with a position of the current epoch,
             // but not with a position of an earlier epoch.
-            return since.HistoryBound.Epoch < primary.View.Epoch;
+            return since.TimelineBound.Epoch < primary.View.Epoch;
         }
 
         if (since.IsStart)
@@ -160,7 +160,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         }
 
         bool mayMissTombstones = since.CompactionBound.Sequence < state.CompactedThrough;
-        return mayMissTombstones || !state.Epochs.Contains(since.HistoryBound, state.Applied);
+        return mayMissTombstones || !state.Epochs.Contains(since.TimelineBound, state.Applied);
     }
 
     // Starts a shared pause, or joins the current one.
@@ -196,6 +196,6 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             Through: scan.ThroughPosition(since.Position),
             SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
             ReadAt: scan.ReadAt,
-            Heads: scan.Heads
+            Headers: scan.Headers
         );
 }

@@ -6,14 +6,14 @@ using Diststore.Core.Replication.Primary;
 namespace Diststore.Core.Replication.Idempotency;
 
 /// <summary>
-/// Expires one kind of idempotency records at the primary: the normal or the short-lived ones. Writes an internal row
+/// Expires one kind of idempotency records at the primary: the normal or the short-lived ones. Writes a system key
 /// with the sequence through which records have expired. Each master then purges those records by itself. A record's
 /// age counts from the first checkpoint of this primary that includes the record. A checkpoint is the applied sequence
 /// at a time of the monotonic clock. Therefore no clock change expires records too early, and after a failover records
 /// are kept for longer. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
-/// <param name="primary">The primary role, through which the internal row is written.</param>
+/// <param name="primary">The primary role, through which the system key is written.</param>
 /// <param name="isShortLived">True for the short-lived records, false for the normal ones.</param>
 internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole primary, bool isShortLived)
 {
@@ -30,7 +30,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     // former primary.
     private bool _hasNewRecords = true;
 
-    // The sequence through which records are due to expire. It is ahead of the internal row until that row is written.
+    // The sequence through which records are due to expire. It is ahead of the system key until that key is written.
     private long _dueThrough;
 
     private TimeSpan Retention =>
@@ -63,7 +63,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
         }
 
         // If the store has no records, there is nothing to expire, and 0 prevents a needless write. If the primary
-        // cannot write now, _dueThrough keeps the sequence, and a later call writes the row.
+        // cannot write now, _dueThrough keeps the sequence, and a later call writes the key.
         IdempotencyRange records = Records;
         _dueThrough = records.Count == 0 ? 0 : Math.Max(_dueThrough, newlyDueThrough);
         if (_dueThrough > records.ExpiredThrough && primary.CanAcknowledgeWrites)
@@ -73,7 +73,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     }
 
     private bool IsRecord(Entry entry) =>
-        isShortLived ? InternalKeys.IsShortIdempotencyRecord(entry.Key) : InternalKeys.IsIdempotencyRecord(entry.Key);
+        isShortLived ? SystemKeys.IsShortIdempotencyRecord(entry.Key) : SystemKeys.IsIdempotencyRecord(entry.Key);
 
     private void TakeCheckpointIfDue()
     {
@@ -88,10 +88,8 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
 
     private Task<WriteReply> WriteExpiredThroughAsync(long through)
     {
-        string row = isShortLived
-            ? InternalKeys.ShortIdempotencyExpiredThrough
-            : InternalKeys.IdempotencyExpiredThrough;
+        string key = isShortLived ? SystemKeys.ShortIdempotencyExpiredThrough : SystemKeys.IdempotencyExpiredThrough;
         byte[] value = IntegerValue.Format(through);
-        return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(row, value))));
+        return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(key, value))));
     }
 }

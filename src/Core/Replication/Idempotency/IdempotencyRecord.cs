@@ -7,7 +7,7 @@ namespace Diststore.Core.Replication.Idempotency;
 
 /// <summary>
 /// Encodes the stored outcome of a request with an <c>Idempotency-Key</c>: a fingerprint (hash) of the request, and its
-/// response. The record is the value of an internal row. The first byte names the format: normal, short-lived (with
+/// response. The record is the value of a system key. The first byte names the format: normal, short-lived (with
 /// only half of the fingerprint), or pipelines.
 /// </summary>
 internal static class IdempotencyRecord

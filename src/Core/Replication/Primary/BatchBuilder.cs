@@ -23,8 +23,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     // For each tree: the number of references that this batch adds, less those that it replaces. A rename does both.
     private readonly Dictionary<string, int> _referenceChanges = [];
 
-    /// <summary>The id of the history to which the batch belongs.</summary>
-    public Guid History { get; init; }
+    public Guid Timeline { get; init; }
 
     /// <summary>The position of the batch's last entry so far, or the end of the log.</summary>
     public LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
@@ -39,7 +38,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         {
             if (change < 0)
             {
-                AddSystemKey(InternalKeys.OfTask(TaskKind.DropTree, tree), value: [], keys.Now);
+                AddSystemKey(SystemKeys.OfTask(TaskKind.DropTree, tree), value: [], keys.Now);
             }
         }
 
@@ -119,7 +118,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         // A confirmed record loses its results, but stays. Otherwise a late duplicate would be evaluated again.
         foreach (string key in request.Confirmed ?? [])
         {
-            AddSystemKey(InternalKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([], savesRoom: true));
+            AddSystemKey(SystemKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([], savesRoom: true));
         }
 
         int writesBefore = keys.WriteCount;
@@ -149,14 +148,16 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 
         long expiredThrough = usage.Of(token).ExpiredThrough;
         KeyState record = keys.StateOf(write.RecordKey!);
-        if (record.Value is null || record.Head!.Version.Sequence <= expiredThrough)
+        if (record.Value is null || record.Header!.Version.Sequence <= expiredThrough)
         {
             // The position is from before the first attempt, so a record of this request would have a higher sequence.
-            // Such a record may have expired in three cases: the position is missing, the position is of another
-            // history, or records with a higher sequence have expired.
+            // Such a record may have expired in three cases: the position is missing, the position is on another
+            // timeline, or records with a higher sequence have expired.
             bool mayHaveLostRecord =
-                token.Position is not { } position || position.History != History || position.Sequence < expiredThrough;
-            return mayHaveLostRecord ? new WriteEvaluation(WriteOutcome.Outdated) : null;
+                token.Position is not { } position
+                || position.Timeline != Timeline
+                || position.Sequence < expiredThrough;
+            return mayHaveLostRecord ? new WriteEvaluation(WriteOutcome.PositionExpired) : null;
         }
 
         if (write.Request is Transaction)

@@ -16,7 +16,7 @@ internal static class BatchPlanner
     public const int MaxEntries = 1024;
 
     /// <summary>
-    /// Reads what <see cref="BatchBuilder"/> needs: the head (the entry without its value) of each key, and the values
+    /// Reads what <see cref="BatchBuilder"/> needs: the header of each key, and the values
     /// that the fitting requests use. Returns the state of the keys, and how many requests fit into the batch.
     /// </summary>
     /// <exception cref="StoreFailedException">The store cannot be read.</exception>
@@ -37,10 +37,10 @@ internal static class BatchPlanner
             }
         }
 
-        IReadOnlyList<EntryHead?> heads = await store.ReadHeadsAsync(keys);
+        IReadOnlyList<EntryHeader?> headers = await store.ReadHeadersAsync(keys);
         for (int i = 0; i < keys.Count; i++)
         {
-            states[keys[i]] = new KeyState(heads[i], Value: null);
+            states[keys[i]] = new KeyState(headers[i], Value: null);
         }
 
         int fitting = CountFitting(writes, states, now);
@@ -53,7 +53,7 @@ internal static class BatchPlanner
             loadedCount += read.Entries.Count;
 
             // OfType skips the keys that were not found. An expired idempotency record may have been purged since
-            // ReadHeadsAsync found it.
+            // ReadHeadersAsync found it.
             foreach (Entry entry in read.Entries.OfType<Entry>())
             {
                 states[entry.Key] = KeyState.Of(entry);

@@ -17,10 +17,8 @@ internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> 
     public static BatchTrace? Start(NodeContext context, IEnumerable<WaitingWrite> writes) =>
         writes.Any(static write => write.Trace is not null) ? new BatchTrace(context, writes) : null;
 
-    /// <summary>Records that this master has persisted the batch.</summary>
     public void OnPersisted() => _persistedAt = context.UtcNow;
 
-    /// <summary>Records that the other master has persisted the batch.</summary>
     public void OnPersistedByOther() => _persistedByOtherAt ??= context.UtcNow;
 
     /// <summary>Adds the steps to the traces, after the batch was applied.</summary>

@@ -6,9 +6,9 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Makes room in the quota: deletes the keys of the <see cref="NodeSettings.CacheGroups"/> that were written longest
-/// ago. <see cref="WriteLoop"/> takes each step between two batches, so no key changes after it was chosen. Node
-/// scheduler only.
+/// Makes room in the quota: deletes the keys of the <see cref="NodeSettings.EvictableDatabases"/> that were written
+/// longest ago. <see cref="WriteLoop"/> takes each step between two batches, so no key changes after it was chosen.
+/// Node scheduler only.
 /// </summary>
 internal sealed class Eviction(NodeContext context)
 {
@@ -20,7 +20,7 @@ internal sealed class Eviction(NodeContext context)
     private const int MaxKeysPerStep = 1024;
     private const int PassEveryEntries = 4 * MaxRowsPerStep; // of the log, while there is room
 
-    private readonly string _progressKey = InternalKeys.EvictedThrough(context.Settings.CacheGroups);
+    private readonly string _progressKey = SystemKeys.EvictedThrough(context.Settings.EvictableDatabases);
     private long _nextPassAt; // a sequence of the log
 
     /// <summary>The number of keys that were evicted in this role.</summary>
@@ -34,18 +34,18 @@ internal sealed class Eviction(NodeContext context)
     public async ValueTask<Transaction?> NextStepAsync()
     {
         StoreState state = context.State;
-        if (context.Settings.CacheGroups.Count == 0)
+        if (context.Settings.EvictableDatabases.Count == 0)
         {
             return null;
         }
 
-        // The older keys of other groups are passed while there is room. Later, writers would get OOM meanwhile.
+        // The older keys of other databases are passed while there is room. Later, writers would get OOM meanwhile.
         if (!NeedsRoom)
         {
             return state.Applied.Sequence >= _nextPassAt ? await DeleteOldestAsync(missingBytes: 0) : null;
         }
 
-        if (context.Settings.CacheGroups.Sum(state.KeyCounts.KeysOf) == 0)
+        if (context.Settings.EvictableDatabases.Sum(state.KeyCounts.KeysOf) == 0)
         {
             return null;
         }
@@ -62,34 +62,36 @@ internal sealed class Eviction(NodeContext context)
     }
 
     // The progress in the change index is in the log too. Otherwise each new primary would first have to pass all older
-    // keys of other groups, and the tombstones of an hour.
+    // keys of other databases, and the tombstones of an hour.
     private async Task<Transaction?> DeleteOldestAsync(long missingBytes)
     {
         Entry? progress = await context.Store.ReadAsync(_progressKey);
-        long from = progress is null ? 0 : InternalKeys.ReadSequence(progress);
+        long from = progress is null ? 0 : SystemKeys.ReadSequence(progress);
         bool hasRoom = missingBytes <= 0;
         ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(from, MaxRowsPerStep);
-        IndexedChange[] rows = [.. page.Rows.Where(IsInCache).Take(MaxKeysPerStep)];
-        IReadOnlyList<EntryHead?> heads = await context.Store.ReadHeadsAsync([.. rows.Select(static row => row.Key)]);
+        IndexedChange[] rows = [.. page.Rows.Where(IsEvictable).Take(MaxKeysPerStep)];
+        IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync([
+            .. rows.Select(static row => row.Key),
+        ]);
         long through = rows.Length == MaxKeysPerStep ? rows[^1].Sequence : page.Through;
 
         List<Write> writes = [];
         int pageRows = 0;
-        foreach (EntryHead head in heads.OfType<EntryHead>().Where(static head => !head.IsTombstone))
+        foreach (EntryHeader header in headers.OfType<EntryHeader>().Where(static header => !header.IsTombstone))
         {
             if (missingBytes <= 0 || pageRows >= MaxRowsPerStep)
             {
-                through = head.Version.Sequence - 1;
+                through = header.Version.Sequence - 1;
                 break;
             }
 
-            writes.Add(new Write(head.Key, Value: null));
-            missingBytes -= SizeOf(head);
-            if (head.Format.Tree is { } treeId)
+            writes.Add(new Write(header.Key, Value: null));
+            missingBytes -= SizeOf(header);
+            if (header.Format.Tree is { } treeId)
             {
-                var scan = new HeadScan(InternalKeys.PagesOf(treeId), After: null, MaxRowsPerStep, ListQuery.MaxBytes);
-                HeadPage pages = await context.Store.ScanHeadsAsync(scan);
-                missingBytes = pages.Next is null ? missingBytes - pages.Heads.Sum(SizeOf) : 0;
+                var scan = new HeaderScan(SystemKeys.PagesOf(treeId), After: null, MaxRowsPerStep, ListQuery.MaxBytes);
+                HeaderPage pages = await context.Store.ScanHeadersAsync(scan);
+                missingBytes = pages.Next is null ? missingBytes - pages.Headers.Sum(SizeOf) : 0;
                 pageRows += pages.ScannedRows;
             }
         }
@@ -100,7 +102,8 @@ internal sealed class Eviction(NodeContext context)
             return null;
         }
 
-        // The cache has keys, but none follows. This can happen after a forced election of an incomplete store.
+        // The evictable databases have keys, but none follows. This can happen after a forced election of an incomplete
+        // store.
         if (!hasRoom && writes.Count == 0 && through == page.Applied.Sequence)
         {
             through = 0;
@@ -109,7 +112,8 @@ internal sealed class Eviction(NodeContext context)
         return new Transaction([.. writes, new Write(_progressKey, IntegerValue.Format(through))], Conditions: []);
     }
 
-    private bool IsInCache(IndexedChange row) => context.Settings.CacheGroups.Contains(KeyGroups.Of(row.Key));
+    private bool IsEvictable(IndexedChange row) =>
+        context.Settings.EvictableDatabases.Contains(DatabasePrefixes.Of(row.Key));
 
-    private static long SizeOf(EntryHead head) => head.Key.Length + head.ValueBytes;
+    private static long SizeOf(EntryHeader header) => header.Key.Length + header.ValueBytes;
 }

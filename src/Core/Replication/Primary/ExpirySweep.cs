@@ -21,7 +21,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
     {
         while (!primary.HasEnded)
         {
-            IReadOnlyList<EntryHead> expired = [];
+            IReadOnlyList<EntryHeader> expired = [];
             if (primary.MayOrderWrites)
             {
                 expired = await context.Store.ReadExpiredAsync(context.UtcNow, MaxKeysPerRound);

@@ -11,7 +11,7 @@ namespace Diststore.Core.Replication.Primary;
 internal sealed class InvalidationSource(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
     // Recent changes are in memory (RoleManager.Changes). For a node that needs older changes, a poll reads at most
-    // this many bytes from the store. If that is not enough, the node is told to drop all its copies.
+    // this many bytes from the store. If that is not enough, the node is told to clear its local cache.
     private const int MaxReadBytes = 64 << 10;
 
     // Each view gets a new directory, because nodes may have sent newer reports to another primary between two views.
@@ -55,7 +55,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             return Refused();
         }
 
-        // The node adds the age in the reply to the age of its copies. So the reply may be at most a third of the
+        // The node adds the age in the reply to the age of its local cache. So the reply may be at most a third of the
         // staleness bound old. IsForThisView is checked again, because the view may change during the await.
         bool isCurrent = await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3);
         if (!isCurrent || !IsForThisView())
@@ -67,13 +67,13 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         InvalidationPage page = roleManager.Changes.PageAfter(since, roleManager.ReadSource.Age(context.Time));
 
         // The changes in memory do not reach back far enough. Read the older changes from the store, so that the node
-        // need not drop all its copies.
+        // need not clear its local cache.
         if (page.RequiresReset && since is { } start)
         {
             ChangePage stored = await context.Store.ReadChangesAsync(start.Sequence, MaxReadBytes);
             if (stored.IsComplete && start.Sequence >= stored.CompactedThrough)
             {
-                IEnumerable<Entry> entries = stored.Entries.Where(static entry => !InternalKeys.IsInternal(entry.Key));
+                IEnumerable<Entry> entries = stored.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key));
                 page = page with
                 {
                     Changes = [.. entries.Select(static entry => new ChangedKey(entry.Key, entry.Version))],
@@ -99,7 +99,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             return end; // the secondary needs only the committed position
         }
 
-        if (request.History != primary.View.History || request.Since is not { } since)
+        if (request.Timeline != primary.View.Timeline || request.Since is not { } since)
         {
             return null;
         }

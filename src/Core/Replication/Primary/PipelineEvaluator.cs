@@ -4,8 +4,8 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Passes the commands of one batch or one query to the engine, until their time or their bytes are used up. One thread
-/// at a time.
+/// Passes the commands of one batch or one query to the command engine, until their time or their bytes are used up.
+/// One thread at a time.
 /// </summary>
 /// <param name="keys">The entries.</param>
 /// <param name="context">The node's services. Only the thread-safe ones are used.</param>
@@ -93,7 +93,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     {
         foreach (string key in names)
         {
-            versions.Add(new KeyVersion(key, keys.Stored.GetValueOrDefault(key).Head?.Version ?? LogPosition.Zero));
+            versions.Add(new KeyVersion(key, keys.Stored.GetValueOrDefault(key).Header?.Version ?? LogPosition.Zero));
         }
     }
 
@@ -140,7 +140,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         // A task bounds its own steps. A limit could stop it for good, because an operator can lower the limit for
         // values.
         keys.MaxValueBytes = int.MaxValue;
-        string key = InternalKeys.OfTask(command.Kind, command.Id);
+        string key = SystemKeys.OfTask(command.Kind, command.Id);
         if (keys.StateOf(key, needsValue: true).Value is not { } state)
         {
             return new CommandResult(CommandStatus.Ok, Reply: []);

@@ -59,22 +59,22 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
 
     private async Task<PrefixDeleteReply> DeletePageAsync(PrefixDeleteRequest request)
     {
-        var scan = new HeadScan(
+        var scan = new HeaderScan(
             request.Prefix,
             request.After,
             Math.Clamp(request.Limit, 1, MaxKeys),
             ListQuery.MaxBytes,
             context.UtcNow
         );
-        HeadPage page = await context.Store.ScanUserHeadsAsync(scan);
+        HeaderPage page = await context.Store.ScanUserHeadersAsync(scan);
 
         // Without a delete, nothing else would show that this node is still the primary.
-        if (!page.Heads.Any() && !await primary.Verifier.VerifyAsync())
+        if (!page.Headers.Any() && !await primary.Verifier.VerifyAsync())
         {
             return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.NewestView);
         }
 
-        WriteReply[] replies = await Task.WhenAll(page.Heads.Select(DeleteKeyAsync));
+        WriteReply[] replies = await Task.WhenAll(page.Headers.Select(DeleteKeyAsync));
         int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
         WriteReply? failure = Array.Find(replies, static reply =>
             reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound)
@@ -97,9 +97,9 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
         );
     }
 
-    private Task<WriteReply> DeleteKeyAsync(EntryHead head)
+    private Task<WriteReply> DeleteKeyAsync(EntryHeader header)
     {
-        var delete = Transaction.Of(new Write(head.Key, Value: null));
+        var delete = Transaction.Of(new Write(header.Key, Value: null));
         return primary.Writes.EnqueueAsync(new WaitingWrite(delete, context.Instruments));
     }
 }

@@ -78,15 +78,15 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             context.Settings.DataMaxBytes,
             primary.Eviction.EvictedKeys,
             primary.View.InSyncSet.Count(),
-            [.. context.Settings.CacheGroups]
+            [.. context.Settings.EvictableDatabases]
         );
         return new ListResult(IsAvailable: true, Keys: [], Next: null, state.Applied, context.Name, Totals: totals);
     }
 
     private async Task<ListResult> ListKeysAsync(ListQuery query)
     {
-        HeadPage page = await ScanPageAsync(query);
-        return ToListResult(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
+        HeaderPage page = await ScanPageAsync(query);
+        return ToListResult(page, [.. page.Headers.Select(static header => ToListedKey(header))]);
     }
 
     // The values are read after the keys. In between, a key may have been overwritten or deleted, so the page may show
@@ -94,9 +94,9 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     // that position receives these changes again.
     private async Task<ListResult> ListValuesAsync(ListQuery query)
     {
-        HeadPage page = await ScanPageAsync(query);
+        HeaderPage page = await ScanPageAsync(query);
         ManyEntries read = await context.Store.ReadManyAsync(
-            [.. page.Heads.Select(static head => head.Key)],
+            [.. page.Headers.Select(static header => header.Key)],
             ListQuery.MaxBytes
         );
         DateTimeOffset now = context.UtcNow;
@@ -105,13 +105,13 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             .. read
                 .Entries.OfType<Entry>()
                 .Where(entry => !entry.IsTombstone && !entry.HasExpired(now))
-                .Select(static entry => ToListedKey(EntryHead.Of(entry), entry.Value)),
+                .Select(static entry => ToListedKey(EntryHeader.Of(entry), entry.Value)),
         ];
         int count = read.Entries.Count;
-        if (count < page.Heads.Length)
+        if (count < page.Headers.Length)
         {
             // Not all values fit, so the next page continues after the last key whose value was read.
-            page = page with { Next = page.Heads[count - 1].Key };
+            page = page with { Next = page.Headers[count - 1].Key };
         }
 
         return ToListResult(page, keys);
@@ -123,12 +123,12 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         long bytes = 0;
         int scans = 0;
         string? after = query.After;
-        HeadPage page;
+        HeaderPage page;
         do
         {
             page = await ScanAsync(query, after, limit: int.MaxValue, maxBytes: int.MaxValue);
-            count += page.Heads.Length;
-            bytes += page.Heads.Sum(static head => (long)head.ValueBytes);
+            count += page.Headers.Length;
+            bytes += page.Headers.Sum(static header => (long)header.ValueBytes);
             after = page.Next;
             scans++;
         } while (after is not null && scans < MaxCountScans);
@@ -137,21 +137,21 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         return result with { Count = count, ValueBytes = bytes };
     }
 
-    private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
+    private ValueTask<HeaderPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
     {
         // If `now` is null, the scan includes expired keys. A scan of a snapshot must include them, because a key that
         // has expired in the snapshot may have got a later expiry time since.
         DateTimeOffset? now = query.Snapshot is null ? context.UtcNow : null;
-        var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
-        return context.Store.ScanUserHeadsAsync(scan);
+        var scan = new HeaderScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
+        return context.Store.ScanUserHeadersAsync(scan);
     }
 
-    private ValueTask<HeadPage> ScanPageAsync(ListQuery query) =>
+    private ValueTask<HeaderPage> ScanPageAsync(ListQuery query) =>
         ScanAsync(query, query.After, Math.Clamp(query.Limit, 1, ListQuery.MaxLimit), ListQuery.MaxBytes);
 
-    private static ListedKey ToListedKey(EntryHead head, byte[]? value = null) =>
-        new(head.Key, head.Version, head.ValueBytes, head.Format, head.ExpiresAt, value);
+    private static ListedKey ToListedKey(EntryHeader header, byte[]? value = null) =>
+        new(header.Key, header.Version, header.ValueBytes, header.Format, header.ExpiresAt, value);
 
-    private ListResult ToListResult(HeadPage page, ListedKey[] keys) =>
+    private ListResult ToListResult(HeaderPage page, ListedKey[] keys) =>
         new(IsAvailable: true, keys, page.Next, page.Applied, context.Name);
 }

@@ -44,7 +44,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             }
 
             ReadSource source = roleManager.ReadSource;
-            Guid history = primary.View.History;
+            Guid timeline = primary.View.Timeline;
             LogPosition applied = context.State.Applied;
             IReadOnlyList<Entry?> entries = await ReadAsync(requests);
             if (primary.HasEnded)
@@ -52,7 +52,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
                 break;
             }
 
-            var state = new ReadState(history, applied, source.Age(context.Time), context.UtcNow);
+            var state = new ReadState(timeline, applied, source.Age(context.Time), context.UtcNow);
             string[] expired =
             [
                 .. entries
@@ -110,7 +110,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
 
     private async ValueTask<bool> IsCurrentForAsync(FetchRequest[] requests)
     {
-        if (requests.All(MayUseLease))
+        if (requests.All(MayUseReadLease))
         {
             return await primary.Verifier.VerifyForReadAsync();
         }
@@ -127,9 +127,9 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         return await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
     }
 
-    // Other requests need the age of the primary's data, which a lease does not lower. That includes the list of the
-    // nodes with local-only entries.
-    private static bool MayUseLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
+    // Other requests need the age of the primary's data, which a read lease does not lower. That includes the list of
+    // the nodes with local-only entries.
+    private static bool MayUseReadLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
 
     private async Task<SnapshotReply> ReadSnapshotInRoundsAsync(MultiGetRequest query)
     {
@@ -176,7 +176,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState state)
     {
         // A strong read was verified after it had arrived.
-        TimeSpan age = MayUseLease(request) ? TimeSpan.Zero : state.Age;
+        TimeSpan age = MayUseReadLease(request) ? TimeSpan.Zero : state.Age;
         if (entry is null || entry.IsTombstone || state.HasExpired(entry))
         {
             return new FetchReply(
@@ -193,12 +193,12 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             RemainingTimeToLive: entry.ExpiresAt - state.Now,
             CompleteThrough: state.Applied,
             Age: age,
-            History: state.History
+            Timeline: state.Timeline
         );
     }
 
     // The state of the primary at one read, which the replies for all keys share.
-    private readonly record struct ReadState(Guid History, LogPosition Applied, TimeSpan Age, DateTimeOffset Now)
+    private readonly record struct ReadState(Guid Timeline, LogPosition Applied, TimeSpan Age, DateTimeOffset Now)
     {
         public bool HasExpired(Entry? entry) => entry is { IsTombstone: false } && entry.HasExpired(Now);
     }

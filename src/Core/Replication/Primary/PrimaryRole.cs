@@ -34,11 +34,11 @@ internal sealed class PrimaryRole
         _onApplied = onApplied;
         View = view;
         Log = new LogTail(context.State);
-        Writes = new WriteLoop(context, this, roleManager.Lease, OnApplied, roleManager.OnPublished);
+        Writes = new WriteLoop(context, this, roleManager.ReadLease, OnApplied, roleManager.OnPublished);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);
-        Tasks = new TaskRunner(context, this);
+        Tasks = new DeferredTaskRunner(context, this);
         Eviction = new Eviction(context);
         IdempotencyExpiry = new IdempotencyExpiry(context, this);
         Watchers = new WatchHandler(context, this);
@@ -52,43 +52,31 @@ internal sealed class PrimaryRole
     /// <summary>The newest batches of the replicated log, in memory. The last one may not be committed yet.</summary>
     public LogTail Log { get; }
 
-    /// <summary>Orders, persists, applies and answers writes.</summary>
     public WriteLoop Writes { get; }
 
     /// <summary>The other master: the secondary, or a learner.</summary>
     public ReplicaProgress OtherMaster { get; }
 
-    /// <summary>Verifies that this node is still the primary.</summary>
     public PrimaryVerifier Verifier { get; }
 
-    /// <summary>Replaces expired entries by tombstones.</summary>
     public ExpirySweep Expiry { get; }
 
-    /// <summary>Runs the deferred tasks.</summary>
-    public TaskRunner Tasks { get; }
+    public DeferredTaskRunner Tasks { get; }
 
-    /// <summary>Chooses the keys to evict.</summary>
     public Eviction Eviction { get; }
 
-    /// <summary>Reads that need the primary.</summary>
     public PrimaryReads Reads { get; }
 
-    /// <summary>Evaluates the commands that cannot write.</summary>
     public PrimaryQueries Queries { get; }
 
-    /// <summary>Lists keys.</summary>
     public PrimaryListings Listings { get; }
 
-    /// <summary>Deletes keys by prefix.</summary>
     public PrimaryDeletes Deletes { get; }
 
-    /// <summary>Expires idempotency records.</summary>
     public IdempotencyExpiry IdempotencyExpiry { get; }
 
-    /// <summary>Serves invalidations to other nodes.</summary>
     public InvalidationSource Invalidations { get; }
 
-    /// <summary>Serves the change feed.</summary>
     public WatchHandler Watchers { get; }
 
     /// <summary>The view in which this node is the primary.</summary>
@@ -104,8 +92,8 @@ internal sealed class PrimaryRole
     public bool HasEnded { get; private set; }
 
     /// <summary>
-    /// True if the leases of earlier primaries have ended, and all their batches are applied. Only then may this node
-    /// answer as the primary.
+    /// True if the read leases of earlier primaries have ended, and all their batches are applied. Only then may this
+    /// node answer as the primary.
     /// </summary>
     public bool IsReady { get; private set; }
 
@@ -116,10 +104,10 @@ internal sealed class PrimaryRole
 
     /// <summary>
     /// True if this primary may add writes to its log. It must be ready, must not be handing over, and must know no
-    /// newer view. Its store must work, and the view must not be contested. The size of the in-sync set does not matter
-    /// here.
+    /// newer view. Its store must work, and the view must not be marked as split brain. The size of the in-sync set
+    /// does not matter here.
     /// </summary>
-    public bool MayOrderWrites => !IsInTransition && !HasStoreFailed && !View.IsContested;
+    public bool MayOrderWrites => !IsInTransition && !HasStoreFailed && !View.IsSplitBrain;
 
     /// <summary>
     /// True if this primary may order writes, and the in-sync set is also large enough to acknowledge them.
@@ -139,7 +127,7 @@ internal sealed class PrimaryRole
                 return RefusalText.DiskFailed;
             }
 
-            return View.IsContested ? RefusalText.Contested : null;
+            return View.IsSplitBrain ? RefusalText.SplitBrain : null;
         }
     }
 
@@ -151,9 +139,9 @@ internal sealed class PrimaryRole
     {
         get
         {
-            if (View.IsContested)
+            if (View.IsSplitBrain)
             {
-                return RefusalText.Contested;
+                return RefusalText.SplitBrain;
             }
 
             return HasEnoughInSync ? null : RefusalText.TooFewInSync;
@@ -176,8 +164,8 @@ internal sealed class PrimaryRole
     /// <summary>Enters the first view and starts the background loops.</summary>
     public void Start()
     {
-        // The view must be entered before the write loop starts, because entering makes the secondary the required
-        // acknowledger. Otherwise the loop would commit the pending batches of earlier primaries without the secondary.
+        // The view must be entered before the write loop starts, because entering makes the secondary the synchronous
+        // replica. Otherwise the loop would commit the pending batches of earlier primaries without the secondary.
         Enter(View);
         _context.RunInBackground(Writes.RunAsync());
         _context.RunInBackground(Expiry.RunAsync());
@@ -224,7 +212,7 @@ internal sealed class PrimaryRole
     /// </summary>
     public LogReply FindInLog(LogRequest request)
     {
-        if (!IsReady || request.View.Epoch != View.Epoch || View.IsContested)
+        if (!IsReady || request.View.Epoch != View.Epoch || View.IsSplitBrain)
         {
             return new LogReply(LogPresence.Unknown, NewestView);
         }

@@ -25,7 +25,7 @@ internal sealed class PrimaryVerifier
     }
 
     /// <summary>
-    /// Verifies that this node was still the primary at some moment after this call. Asks the required acknowledger, if
+    /// Verifies that this node was still the primary at some moment after this call. Asks the synchronous replica, if
     /// there is one. Concurrent callers share one round.
     /// </summary>
     public async Task<bool> VerifyAsync()
@@ -51,8 +51,8 @@ internal sealed class PrimaryVerifier
     }
 
     /// <summary>
-    /// Returns whether this node is ready, and was still the primary at some moment after this call. Asks the required
-    /// acknowledger only if the lease has ended. Only reads may rest on the result.
+    /// Returns whether this node is ready, and was still the primary at some moment after this call. Asks the
+    /// synchronous replica only if the read lease has ended. Only reads may rest on the result.
     /// </summary>
     public async ValueTask<bool> VerifyForReadAsync()
     {
@@ -61,7 +61,7 @@ internal sealed class PrimaryVerifier
             return false;
         }
 
-        return _roleManager.Lease.IsHeldIn(_primary.View) || await VerifyAsync();
+        return _roleManager.ReadLease.IsHeldIn(_primary.View) || await VerifyAsync();
     }
 
     /// <summary>
@@ -93,9 +93,9 @@ internal sealed class PrimaryVerifier
             return false;
         }
 
-        // Without a required acknowledger there is nobody to ask, and no other node can have become the primary.
+        // Without a synchronous replica there is no node to ask, and no other node can have become the primary.
         bool isConfirmed = true;
-        if (_primary.OtherMaster.RequiredAcknowledger is { } peer)
+        if (_primary.OtherMaster.SynchronousReplica is { } peer)
         {
             isConfirmed = await _primary.OtherMaster.ConfirmAsync(view, peer);
         }
@@ -106,9 +106,9 @@ internal sealed class PrimaryVerifier
         }
 
         // No other node can replace a primary that is alone, so its data stays current until another master joins.
-        bool isAlone = _primary.OtherMaster.RequiredAcknowledger is null;
+        bool isAlone = _primary.OtherMaster.SynchronousReplica is null;
         FreshnessTimestamp primaryAsOf = isAlone ? FreshnessTimestamp.Always : askedAt;
-        _roleManager.Lease.Extend(view, primaryAsOf);
+        _roleManager.ReadLease.Extend(view, primaryAsOf);
 
         // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.
         if (_primary.IsReady)

@@ -32,7 +32,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// Its acknowledgement is required in three cases: it is in the in-sync set, the registry may have added it to that
     /// set, or it is a learner to which new batches are streamed.
     /// </summary>
-    public MasterId? RequiredAcknowledger =>
+    public MasterId? SynchronousReplica =>
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
 
     /// <summary>
@@ -43,7 +43,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         get
         {
-            if (RequiredAcknowledger is null)
+            if (SynchronousReplica is null)
             {
                 return long.MaxValue;
             }
@@ -78,8 +78,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     /// <summary>
     /// Gives up the learner after the store of this node has failed, because this node could not persist a view with
-    /// the learner in sync. If the registry may have added the learner already, the learner stays the required
-    /// acknowledger.
+    /// the learner in sync. If the registry may have added the learner already, the learner stays the synchronous
+    /// replica.
     /// </summary>
     public void AbandonLearner()
     {
@@ -137,7 +137,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         StoreState state = context.State;
         bool needsOnlyChanges =
             request.SyncedThrough != LogPosition.Zero
-            && request.History == View.History
+            && request.Timeline == View.Timeline
             && request.SyncedThrough.Sequence >= state.CompactedThrough
             && state.Epochs.Contains(request.SyncedThrough, state.Applied);
         if (needsOnlyChanges)
@@ -167,7 +167,6 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         return new SyncPageReply(page, View: null);
     }
 
-    /// <summary>Reads a page of changes.</summary>
     public async Task<SyncChangesReply> ReadChangesAsync(SyncChangesRequest request)
     {
         if (!IsLearnerOfThisView(request.View, request.From))
@@ -190,9 +189,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Starts to stream the batches after a learner's applied position, and makes the learner the required
-    /// acknowledger. Once the learner has persisted the log up to its present end, <see cref="AdmitIfCaughtUp"/> asks
-    /// the registry to add the learner to the in-sync set.
+    /// Starts to stream the batches after a learner's applied position, and makes the learner the synchronous replica.
+    /// Once the learner has persisted the log up to its present end, <see cref="AdmitIfCaughtUp"/> asks the registry to
+    /// add the learner to the in-sync set.
     /// </summary>
     public MasterReply StartStream(StreamRequest request)
     {
@@ -230,7 +229,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// <summary>Records that the other master has accepted the message that was sent at that time.</summary>
     public void OnProgress(FreshnessTimestamp sentAt)
     {
-        roleManager.Lease.Extend(View, sentAt);
+        roleManager.ReadLease.Extend(View, sentAt);
         primary.Writes.Wake();
         AdmitIfCaughtUp();
     }
@@ -252,8 +251,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>
-    /// Handles the loss of the other master. A streaming learner stops being the required acknowledger, and must sync
-    /// again. A master that is or may be in the in-sync set stays the required acknowledger until the registry has
+    /// Handles the loss of the other master. A streaming learner stops being the synchronous replica, and must sync
+    /// again. A master that is or may be in the in-sync set stays the synchronous replica until the registry has
     /// removed it.
     /// </summary>
     public void OnLost(PeerLink link, string reason)
@@ -306,7 +305,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
 
         State = next;
-        roleManager.Lease.End();
+        roleManager.ReadLease.End();
         if (next is ReplicaState.None or ReplicaState.Syncing)
         {
             _link = null;
@@ -323,7 +322,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         && !primary.HasStoreFailed
         && view.Epoch == View.Epoch
         && !View.OtherInSync
-        && !View.IsContested
+        && !View.IsSplitBrain
         && View.Other == from;
 
     // Called on a new view. Asks the secondary to drop the batches that are not in this primary's log, and starts the

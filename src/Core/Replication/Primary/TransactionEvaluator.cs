@@ -79,7 +79,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys)
 
     private OperationResult Perform(Write operation)
     {
-        EntryHead? live = keys.StateOf(operation.Key).Live;
+        EntryHeader? live = keys.StateOf(operation.Key).Live;
         WriteOutcome outcome = live is null ? WriteOutcome.Created : WriteOutcome.Replaced;
         DateTimeOffset? expiresAt = operation.ExpiryFrom(keys.Now);
         byte[]? value = ValueAfter(operation, out long? sum);
@@ -128,7 +128,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys)
     // Returns the bytes that an operation adds to the data that the quota counts.
     private long GrowthOf(Write operation)
     {
-        if (InternalKeys.IsInternal(operation.Key))
+        if (SystemKeys.IsSystem(operation.Key))
         {
             return 0;
         }

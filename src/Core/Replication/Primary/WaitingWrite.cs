@@ -39,7 +39,7 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     public int SizeBytes { get; } = request.SizeBytes;
 
     /// <summary>
-    /// The key of the internal row for the write's idempotency record; <see langword="null"/> if the write has no
+    /// The system key of the write's idempotency record; <see langword="null"/> if the write has no
     /// idempotency token.
     /// </summary>
     public string? RecordKey => request.IdempotencyToken is null ? null : Keys[^1];
@@ -92,7 +92,7 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
         List<string> keys = request.ListKeys();
         if (request.IdempotencyToken is { } token)
         {
-            keys.Add(token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key) : token.Key);
+            keys.Add(token.IsShortLived ? SystemKeys.ShortIdempotencyRecord(token.Key) : token.Key);
         }
 
         return keys;

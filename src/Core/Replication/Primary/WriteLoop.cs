@@ -16,13 +16,13 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
-/// <param name="lease">The node's lease.</param>
+/// <param name="readLease">The node's read lease.</param>
 /// <param name="onApplied">Called with each applied batch, before the batch's writes are acknowledged.</param>
 /// <param name="onPublished">See <see cref="RoleManager.OnPublished"/>.</param>
 internal sealed class WriteLoop(
     NodeContext context,
     PrimaryRole primary,
-    ReadLease lease,
+    ReadLease readLease,
     Action<Batch> onApplied,
     Func<Message[], bool> onPublished
 )
@@ -166,7 +166,7 @@ internal sealed class WriteLoop(
     public async Task RunAsync()
     {
         // A former primary may still answer reads, and would not show the batches that this node applies.
-        await lease.WaitUntilGrantsHaveEndedAsync();
+        await readLease.WaitUntilGrantsHaveEndedAsync();
         if (primary.HasEnded)
         {
             return;
@@ -250,7 +250,7 @@ internal sealed class WriteLoop(
         }
     }
 
-    // Dropped pages go first. Otherwise eviction would empty the cache to make room for them.
+    // Dropped pages go first. Otherwise eviction would empty the evictable databases to make room for them.
     private async ValueTask<PrimaryRequest?> NextStepForRoomAsync() =>
         await primary.Tasks.NextUrgentStepsAsync(primary.Eviction.NeedsRoom) ?? await primary.Eviction.NextStepAsync();
 
@@ -363,7 +363,7 @@ internal sealed class WriteLoop(
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             IsQuotaReached = usage.IsQuotaReached,
         };
-        var builder = new BatchBuilder(keys, logEnd, usage) { History = view.History };
+        var builder = new BatchBuilder(keys, logEnd, usage) { Timeline = view.Timeline };
 
         // All writes of a batch are concurrent, so the commands may come last.
         foreach (WaitingWrite write in fitting.Where(static write => write.Request is Transaction))
@@ -449,12 +449,12 @@ internal sealed class WriteLoop(
     {
         if (!_queue.IsEmpty && _readingAhead.IsCompleted && !IsPersistedByOther(primary.Log.Last))
         {
-            _readingAhead = context.Store.ReadHeadsAsync(_queue.PeekKeys()).AsTask();
+            _readingAhead = context.Store.ReadHeadersAsync(_queue.PeekKeys()).AsTask();
             context.RunInBackground(_readingAhead);
         }
     }
 
-    // Waits until the required acknowledger has persisted the batch too, and then applies the batch.
+    // Waits until the synchronous replica has persisted the batch too, and then applies the batch.
     private async Task CommitAsync(Batch batch)
     {
         while (!primary.HasEnded && !IsPersistedByOther(batch.Last))
@@ -475,13 +475,13 @@ internal sealed class WriteLoop(
 
         if (!primary.HasEnded)
         {
-            _inFlight?.Trace?.End(primary.OtherMaster.RequiredAcknowledger?.Name);
+            _inFlight?.Trace?.End(primary.OtherMaster.SynchronousReplica?.Name);
             primary.Log.Trim(batch.Last.Sequence);
             onApplied(batch);
         }
     }
 
-    // Also true if there is no required acknowledger, because the acknowledged sequence is long.MaxValue then.
+    // Also true if there is no synchronous replica, because the acknowledged sequence is long.MaxValue then.
     private bool IsPersistedByOther(LogPosition position) =>
         primary.OtherMaster.AcknowledgedSequence >= position.Sequence;
 
@@ -497,7 +497,7 @@ internal sealed class WriteLoop(
         }
     }
 
-    // Sends each write its evaluated outcome. Refuses the writes instead if the view has meanwhile become contested, or
+    // Sends each write its evaluated outcome. Refuses the writes instead if a split brain was detected meanwhile, or
     // too few masters are in sync.
     private void AnswerIfAcknowledgeable(List<WaitingWrite> writes)
     {
@@ -507,7 +507,7 @@ internal sealed class WriteLoop(
         }
         else
         {
-            var committed = new CommittedPosition(primary.View.History, context.State.Applied.Sequence);
+            var committed = new CommittedPosition(primary.View.Timeline, context.State.Applied.Sequence);
             writes.ForEach(write => write.AnswerAsEvaluated(primary.View, committed));
         }
     }

@@ -15,7 +15,6 @@ namespace Diststore.Core.Replication.Primary;
 /// </remarks>
 internal sealed class WriteQueue
 {
-    /// <summary>The maximum number of waiting writes.</summary>
     public const int MaxWrites = 8192;
 
     /// <summary>The maximum size of all waiting writes.</summary>
@@ -44,7 +43,6 @@ internal sealed class WriteQueue
     private long _longBytes;
     private bool _nextBatchBeginsWithLong;
 
-    /// <summary>True if no write is waiting.</summary>
     public bool IsEmpty => !HasQuickWrites && _slowWrites.Count == 0;
 
     /// <summary>True if a write is waiting outside of the queue of slow writes.</summary>
@@ -89,7 +87,6 @@ internal sealed class WriteQueue
     /// <summary>Puts back a write that did not fit into its batch. Such writes form the next batch.</summary>
     public void PutBack(WaitingWrite write) => _putBack.Enqueue(write);
 
-    /// <summary>Takes the writes of the next batch.</summary>
     public List<WaitingWrite> TakeBatch(bool takesSlowWrite = true)
     {
         List<WaitingWrite> batch = [.. _putBack];
@@ -123,7 +120,6 @@ internal sealed class WriteQueue
     public string[] PeekKeys() =>
         [.. _putBack.Concat(_shortWrites).SelectMany(static write => write.Keys).Take(MaxBatchKeys)];
 
-    /// <summary>Removes and returns all writes.</summary>
     public IReadOnlyList<WaitingWrite> TakeAll()
     {
         IEnumerable<WaitingWrite> slow = _slowWrites.UnorderedItems.Select(static item => item.Element);

@@ -81,7 +81,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
         StoreState state = context.State;
         _attempt++;
-        var request = new SyncStartRequest(view, context.Self, state.History, state.SyncPosition, _attempt);
+        var request = new SyncStartRequest(view, context.Self, state.Timeline, state.SyncPosition, _attempt);
         SyncStartReply? reply = await CallPrimaryAsync(primary => primary.StartSyncAsync(request));
         if (reply is null || reply.Kind == SyncKind.Refused)
         {
@@ -99,7 +99,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Events.Syncing(view.Primary.Name, reply.Kind);
         }
 
-        if (!IsWanted || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.History))
+        if (!IsWanted || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.Timeline))
         {
             return null;
         }
@@ -192,7 +192,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             {
                 // The primary has purged tombstones that this node has not received, so only a full sync helps.
                 // Starting a full sync in the store now makes the next attempt a full sync.
-                await context.Store.StartSyncAsync(view.Epoch, SyncKind.Full, view.History);
+                await context.Store.StartSyncAsync(view.Epoch, SyncKind.Full, view.Timeline);
                 return false;
             }
 

@@ -116,7 +116,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     // Adopts the primary's view if it is newer. Returns true if the request is addressed to this incarnation, and the
-    // primary's view is the newest that this node knows. The primary then has a lease.
+    // primary's view is the newest that this node knows. The primary then has a read lease.
     private async Task<bool> AdoptAndCheckAsync(MasterView view, MasterId addressee)
     {
         if (addressee != context.Self)
@@ -130,7 +130,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return false;
         }
 
-        roleManager.Lease.Grant();
+        roleManager.ReadLease.Grant();
         return true;
     }
 

@@ -50,7 +50,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             }
 
             StoreState state = context.State;
-            return state.IsFullySynced && state.History == pass.History ? pass.Result.Applied : LogPosition.Zero;
+            return state.IsFullySynced && state.Timeline == pass.Timeline ? pass.Result.Applied : LogPosition.Zero;
         }
     }
 
@@ -81,7 +81,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         {
             await context.DelayToNextPeriod(CheckPause);
             _isPassRequested = false;
-            Guid history = context.State.History;
+            Guid timeline = context.State.Timeline;
             long startedAt = context.Timestamp;
             ScrubResult result = await ScrubAsync(context.Store, context.Time, context.Delay);
             if (result.Difference is { } difference)
@@ -94,7 +94,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
                 context.Log.Intact(result.Applied, context.TimeSince(startedAt));
             }
 
-            _lastPass = new Pass(result, history);
+            _lastPass = new Pass(result, timeline);
             await WaitForNextPassAsync(result.Difference);
         }
     }
@@ -163,16 +163,16 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     }
 
     // Deletes the damaged quarantined stores once they are no longer needed: this node is in sync again, and since then
-    // another master has scrubbed its own store and found it intact. A store of another history stays, because after a
+    // another master has scrubbed its own store and found it intact. A store of another timeline stays, because after a
     // forced election the masters may lack some of that store's data.
     private async Task DeleteDamagedStoresAsync()
     {
-        Guid history = context.State.History;
+        Guid timeline = context.State.Timeline;
         QuarantinedStore[] damaged = [];
-        if (history != Guid.Empty)
+        if (timeline != Guid.Empty)
         {
             IEnumerable<QuarantinedStore> all = context.Quarantine.All;
-            damaged = [.. all.Where(store => store.Reason == QuarantineReason.Damaged && store.History == history)];
+            damaged = [.. all.Where(store => store.Reason == QuarantineReason.Damaged && store.Timeline == timeline)];
         }
 
         if (damaged.Length == 0 || !roleManager.Role.IsInSyncMaster())
@@ -208,8 +208,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
                 continue;
             }
 
-            // A master of another history may lack data of this node's store.
-            if (view.History != context.State.History)
+            // A master of another timeline may lack data of this node's store.
+            if (view.Timeline != context.State.Timeline)
             {
                 continue;
             }
@@ -246,5 +246,5 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    private sealed record Pass(ScrubResult Result, Guid History);
+    private sealed record Pass(ScrubResult Result, Guid Timeline);
 }

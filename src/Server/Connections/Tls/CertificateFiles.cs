@@ -115,7 +115,7 @@ public sealed class CertificateFiles : WatchedFiles
         );
         meter.CreateObservableGauge(
             "diststore.certificate.outdated",
-            () => new Measurement<int>(IsOutdated ? 1 : 0, tags),
+            () => new Measurement<int>(HasReloadFailed ? 1 : 0, tags),
             unit: null,
             "1 if the certificate's files have changed but are invalid, so that the previous one is in use; else 0."
         );

@@ -10,11 +10,11 @@ namespace Diststore.Server.Connections.Tls;
 /// </summary>
 internal sealed partial class TlsRefusals(TimeProvider time, ILogger<TlsRefusals> logger)
 {
-    private readonly RefusalLimit _refusals = new(time, TimeSpan.FromMinutes(1));
+    private readonly LogThrottle _refusals = new(time, TimeSpan.FromMinutes(1));
 
     public void Log(EndPoint? client, string problem)
     {
-        // RefusalLimit counts per address. All clients are passed as IPAddress.None, so they share one limit.
+        // LogThrottle counts per address. All clients are passed as IPAddress.None, so they share one limit.
         if (_refusals.ShouldLog(IPAddress.None, out _))
         {
             LogRefused(client, problem);

@@ -6,16 +6,16 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
-/// A bearer token can be limited to the keys that begin with a <i>key prefix</i>. This class checks the keys of an HTTP
-/// request against that limit, and records the keys for the audit log. <c>AccessMiddleware</c> adds an instance to the
-/// features of a request only if the request is audited or its token has a key prefix. A request without an instance
-/// can use all keys.
+/// An access token can be limited to the keys that begin with a <i>key prefix</i>. This class checks the keys of an
+/// HTTP request against that limit, and records the keys for the audit log. <c>AccessMiddleware</c> adds an instance to
+/// the features of a request only if the request is audited or its token has a key prefix. A request without an
+/// instance can use all keys.
 /// </summary>
 /// <param name="prefix">The key prefix of the request's token; null if the request can use all keys.</param>
 internal sealed class RequestAccess(string? prefix)
 {
     private static readonly ApiProblem RouteRefusesPrefixTokens = ApiProblem.Forbidden(
-        "a token with a prefix cannot use this route"
+        "an access token with a prefix cannot use this route"
     );
 
     /// <summary>
@@ -41,24 +41,26 @@ internal sealed class RequestAccess(string? prefix)
         return RequestTarget.Of(context).TryGetKey(out string key, out _) ? key : null;
     }
 
-    /// <summary>Returns the key prefix of the request's token; null if the request can use all keys.</summary>
+    /// <summary>Returns the key prefix of the request's access token; null if the request can use all keys.</summary>
     public static string? PrefixOf(HttpContext context) => Of(context)?.Prefix;
 
-    /// <summary>Returns the error for a request that reads a key outside of its token's prefix, or null.</summary>
+    /// <summary>
+    /// Returns the error for a request that reads a key outside of its access token's prefix, or null.
+    /// </summary>
     public static ApiProblem? ProblemWithReads(HttpContext context, IEnumerable<string> keys) =>
         Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: false);
 
     /// <summary>
-    /// Returns the error for a request that writes a key outside of its token's prefix, or null. Also records the keys
-    /// for the audit log.
+    /// Returns the error for a request that writes a key outside of its access token's prefix, or null. Also records
+    /// the keys for the audit log.
     /// </summary>
     public static ApiProblem? ProblemWithWrites(HttpContext context, IEnumerable<string> keys) =>
         Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: true);
 
     /// <summary>
-    /// Returns the error if <paramref name="deletedPrefix"/> covers keys outside of the token's prefix, or null. A
-    /// listing would be narrowed to the token's prefix, but a deletion is refused. The response to a narrowed deletion
-    /// would wrongly claim that no key with <paramref name="deletedPrefix"/> is left. Also records
+    /// Returns the error if <paramref name="deletedPrefix"/> covers keys outside of the access token's prefix, or null.
+    /// A listing would be narrowed to the token's prefix, but a deletion is refused. The response to a narrowed
+    /// deletion would wrongly claim that no key with <paramref name="deletedPrefix"/> is left. Also records
     /// <paramref name="deletedPrefix"/> for the audit log.
     /// </summary>
     public static ApiProblem? ProblemWithDeletion(HttpContext context, string deletedPrefix)
@@ -73,8 +75,8 @@ internal sealed class RequestAccess(string? prefix)
     }
 
     /// <summary>
-    /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the token's prefix, if the token's
-    /// prefix selects fewer keys. Returns the error if no key can begin with both prefixes, or null.
+    /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the access token's prefix, if the
+    /// token's prefix selects fewer keys. Returns the error if no key can begin with both prefixes, or null.
     /// </summary>
     public static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref string requestedPrefix)
     {
@@ -95,7 +97,8 @@ internal sealed class RequestAccess(string? prefix)
     }
 
     /// <summary>
-    /// Returns the error if the request's token cannot use the route, or the key in the path. Otherwise returns null.
+    /// Returns the error if the request's access token cannot use the route, or the key in the path. Otherwise returns
+    /// null.
     /// </summary>
     public ApiProblem? CheckRoute(HttpContext context)
     {
@@ -110,8 +113,8 @@ internal sealed class RequestAccess(string? prefix)
 
     private string? Prefix => prefix;
 
-    // Returns the error for the first key outside of the token's prefix, or null. Records that key in Keys. If all keys
-    // are allowed, records them only if recordsAllowedKeys is true.
+    // Returns the error for the first key outside of the access token's prefix, or null. Records that key in Keys. If
+    // all keys are allowed, records them only if recordsAllowedKeys is true.
     private ApiProblem? CheckAndRecord(IEnumerable<string> keys, bool recordsAllowedKeys)
     {
         if (keys.FirstOrDefault(key => !IsWithinTokenPrefix(key)) is { } keyOutside)
@@ -131,5 +134,5 @@ internal sealed class RequestAccess(string? prefix)
     private bool IsWithinTokenPrefix(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
 
     private ApiProblem OutsidePrefixProblem() =>
-        ApiProblem.Forbidden($"the request's token is only for keys that begin with {AuditLog.Encode(prefix!)}");
+        ApiProblem.Forbidden($"the request's access token is only for keys that begin with {AuditLog.Encode(prefix!)}");
 }

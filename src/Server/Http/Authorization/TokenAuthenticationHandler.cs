@@ -34,7 +34,7 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
             new ApiProblem(
                 StatusCodes.Status401Unauthorized,
                 ProblemType.Unauthorized,
-                "this needs Authorization: Bearer with a valid token"
+                "this needs Authorization: Bearer with a valid access token"
             )
         );
 
@@ -45,7 +45,9 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
         if (RolePolicies.Of(_context.GetEndpoint()) is { } requiredRole && _context.User is TokenPrincipal owner)
         {
             string role = RoleNames.All[(int)owner.Role];
-            detail = $"this needs a token with the role {requiredRole}, but the request's token has the role {role}";
+            detail =
+                $"this needs an access token with the role {requiredRole}, "
+                + $"but the request's token has the role {role}";
         }
 
         return Problems.WriteAsync(_context, ApiProblem.Forbidden(detail));

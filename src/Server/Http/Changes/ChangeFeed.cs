@@ -14,14 +14,13 @@ namespace Diststore.Server.Http.Changes;
 /// </summary>
 internal sealed partial class ChangeFeed(
     IDiststore diststore,
-    HttpScheduler scheduler,
+    ClientScheduler scheduler,
     ILogger logger,
     CancellationToken stopping
 )
 {
     private readonly SingleFlight<(ResumeToken, ChangeFilter, ChangeFormat, bool IsLongPoll), FeedPage> _reads = new();
 
-    /// <summary>Reads the next page.</summary>
     public Task<FeedPage> ReadAsync(ChangesQuery query, ChangeFormat format)
     {
         bool isLongPoll = query.Wait > TimeSpan.Zero;
@@ -44,8 +43,8 @@ internal sealed partial class ChangeFeed(
         var text = new ChunkedBuffer();
         for (int i = 0; i < result.Count; i++)
         {
-            // If the filter omits values, the result has Heads instead of Entries.
-            EntryHead header = result.Heads?[i] ?? EntryHead.Of(result.Entries[i]);
+            // If the filter omits values, the result has Headers instead of Entries.
+            EntryHeader header = result.Headers?[i] ?? EntryHeader.Of(result.Entries[i]);
             if (header.Version <= position.Position)
             {
                 LogNotAscending(header.Version, position);
@@ -53,7 +52,7 @@ internal sealed partial class ChangeFeed(
             }
 
             position = result.TokenAt(header.Version);
-            format.Write(text, header, result.Heads is null ? result.Entries[i].Value : null, position);
+            format.Write(text, header, result.Headers is null ? result.Entries[i].Value : null, position);
         }
 
         if (result.Outcome == ChangesOutcome.Gone)
@@ -66,7 +65,7 @@ internal sealed partial class ChangeFeed(
             position = result.TokenAt(result.Through);
         }
 
-        return new FeedPage(result with { Entries = [], Heads = null }, text, position, result.IsEmptyPage);
+        return new FeedPage(result with { Entries = [], Headers = null }, text, position, result.IsEmptyPage);
     }
 
     [LoggerMessage(1002, LogLevel.Error, "Skipped the change {Version} because it is not newer than {Position}.")]

@@ -31,7 +31,6 @@ internal sealed class ChangeFormat(bool isServerSentEvents)
     /// <summary>One JSON object per line.</summary>
     public static ChangeFormat Lines { get; } = new(isServerSentEvents: false);
 
-    /// <summary>The media type.</summary>
     public string ContentType => isServerSentEvents ? "text/event-stream" : "application/x-ndjson";
 
     /// <summary>The message that ends a stream whose position is no longer available.</summary>
@@ -89,7 +88,7 @@ internal sealed class ChangeFormat(bool isServerSentEvents)
     /// <summary>
     /// Writes a change. <paramref name="value"/> is null for a deletion, or if the client wants no values.
     /// </summary>
-    public void Write(IBufferWriter<byte> writer, EntryHead entry, byte[]? value, ResumeToken changeId)
+    public void Write(IBufferWriter<byte> writer, EntryHeader entry, byte[]? value, ResumeToken changeId)
     {
         string id = changeId.ToString();
         if (isServerSentEvents)
@@ -128,7 +127,7 @@ internal sealed class ChangeFormat(bool isServerSentEvents)
         }
     }
 
-    private static byte[] JsonWithoutValue(EntryHead entry, string id, string? valueError)
+    private static byte[] JsonWithoutValue(EntryHeader entry, string id, string? valueError)
     {
         var buffer = new ArrayBufferWriter<byte>();
         using (var json = new Utf8JsonWriter(buffer, JsonText.Readable))

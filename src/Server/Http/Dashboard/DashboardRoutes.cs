@@ -10,7 +10,7 @@ namespace Diststore.Server.Http.Dashboard;
 
 /// <summary>
 /// The dashboard at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so a request for them needs no
-/// bearer token.
+/// access token.
 /// </summary>
 internal static class DashboardRoutes
 {

@@ -77,18 +77,18 @@ export async function write(path, options) {
     try {
       return await send(path, { ...options, headers });
     } catch (error) {
-      const isOutdated = error.type === 'outdated-position';
+      const isPositionExpired = error.type === 'position-expired';
       const isUnavailable = error.status === 0 || error.status === 503;
-      if (!isOutdated && !isUnavailable) throw error;
+      if (!isPositionExpired && !isUnavailable) throw error;
       if (error.type === 'outcome-unknown' && headers['Idempotency-Position'] !== 'none') {
         unknownOutcome = error;
         headers['Idempotency-Repeat'] = 'true';
       }
 
       // With a new position, the node could do the write a second time.
-      if (isOutdated && unknownOutcome) throw unknownOutcome;
+      if (isPositionExpired && unknownOutcome) throw unknownOutcome;
       if (Date.now() > end) throw unknownOutcome ?? error;
-      if (isOutdated) {
+      if (isPositionExpired) {
         headers['Idempotency-Position'] = error.position;
       } else {
         await new Promise(resolve => setTimeout(resolve, 300));

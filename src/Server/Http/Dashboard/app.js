@@ -1,4 +1,4 @@
-// The frame of the dashboard: the header, the token, and the view that the address names.
+// The frame of the dashboard: the header, the access token, and the view that the address names.
 
 import { html, render, useEffect, useState } from './vendor.js';
 import { hasToken, setToken } from './api.js';
@@ -81,7 +81,7 @@ function TokenForm({ access, error, onDone }) {
   };
   return html`
     <section class="card token">
-      <h2>Token</h2>
+      <h2>Access token</h2>
       <p class="hint">${
         access?.name
           ? `You use the token ${access.name} with the role ${access.role}.`

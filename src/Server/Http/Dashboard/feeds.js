@@ -36,7 +36,7 @@ export function useFeed(path, everyMs) {
   return feed;
 }
 
-/** Reads everything again at once, with the token that is in use now. */
+/** Reads everything again at once, with the access token that is in use now. */
 export function refreshFeeds() {
   for (const feed of feeds.values()) read(feed);
 }
@@ -68,7 +68,7 @@ async function read(feed) {
   } catch (error) {
     feed.error = error;
     if (error.status === 401 || error.status === 403) {
-      // Data that was read with an earlier token must not stay on the screen.
+      // Data that was read with an earlier access token must not stay on the screen.
       feed.value = null;
       if (feed.path === '/v1/activity') samples.length = 0;
     }

@@ -33,7 +33,9 @@ export function HotKeys({ cluster, limit }) {
         )}
       </tbody>
     </table>
-    <p class="legend"><i class="primary"></i>primary <i class="secondary"></i>secondary <i class="copy"></i>copy</p>`;
+    <p class="legend">
+      <i class="primary"></i>primary <i class="secondary"></i>secondary <i class="cache"></i>cache node
+    </p>`;
 }
 
 function Holders({ nodes, holders, masters }) {
@@ -48,7 +50,7 @@ function Holders({ nodes, holders, masters }) {
     if (!holders.includes(name)) return '';
     if (name === masters?.primary) return 'primary';
     if (name === masters?.secondary) return 'secondary';
-    return 'copy';
+    return 'cache';
   };
   return html`
     <div class="cells" role="img" aria-label=${text}>
@@ -70,7 +72,7 @@ function Ranks({ cluster }) {
   const barStyle = nodes => ({ height: `${(100 * nodes) / highest}%` });
   return html`
     <section class="card">
-      <h2>Copies by rank</h2>
+      <h2>Nodes per key, by rank</h2>
       <p class="hint">
         How many of the ${cluster.nodes.length} nodes hold a key.
         ${' '}Keys that are read often are near their readers; all others are on the masters.
@@ -81,14 +83,14 @@ function Ranks({ cluster }) {
           <li key=${rank.from}>
             <b>${rank.nodes.toFixed(Number.isInteger(rank.nodes) ? 0 : 1)}</b>
             <span class="bar">
-              <i class="copy" style=${barStyle(Math.max(0, rank.nodes - masters))}></i>
+              <i class="cache" style=${barStyle(Math.max(0, rank.nodes - masters))}></i>
               <i class="second" style=${barStyle(Math.min(masters, rank.nodes))}></i>
             </span>
             <small>${label(rank, index)}</small>
           </li>`,
         )}
       </ol>
-      <p class="legend"><i class="second"></i>masters <i class="copy"></i>copies</p>
+      <p class="legend"><i class="second"></i>masters <i class="cache"></i>cache nodes</p>
     </section>`;
 }
 

@@ -1,4 +1,4 @@
-// The cluster, drawn: the masters in the middle, the nodes with copies and the gateways around them.
+// The cluster, drawn: the masters in the middle, the cache nodes and the gateways around them.
 
 import { html, useLayoutEffect, useRef, useState } from './vendor.js';
 import { processesOf } from './feeds.js';
@@ -111,8 +111,8 @@ function describe(name, cluster, process) {
     const done = process?.sync?.done ?? 0;
     return { kind: 'learner', label: `syncing, ${percent(Math.floor(done * 100) / 100)}`, text: 'syncing', done };
   }
-  const label = node.role === 'copies' ? null : node.role;
-  return { kind: node.role, label, text: `${label ?? 'keeps copies'}, ${reads}` };
+  const label = node.role === 'cache' ? null : node.role;
+  return { kind: node.role, label, text: `${label ?? 'cache node'}, ${reads}` };
 }
 
 function summary({ masters, nodes }) {

@@ -14,7 +14,7 @@ export function OperatePage({ cluster, isAdmin }) {
   const { masters } = cluster;
   const lead = isAdmin
     ? 'Each step says first what it does to the cluster.'
-    : 'These need a token with the role admin.';
+    : 'These need an access token with the role admin.';
   return html`
     <h1>Operate</h1>
     <p class="lead">${lead}</p>
@@ -108,11 +108,11 @@ function Maintenance({ masters, isAdmin }) {
           method: 'POST',
           timeout: taskTimeoutMs,
         });
-        return `The place of ${node} is kept for ${time}. Stop it now.`;
+        return `${node} has a restart grace of ${time}. Stop it now.`;
       },
     );
   const text =
-    'Keeps the place of a master that stops for a while, so that it copies only what it missed. ' +
+    'Gives a restart grace to a master that stops for a while, so that it copies only what it missed. ' +
     'Otherwise another node becomes a master and copies all.';
   return html`
     <${Task} title="Restart a master" state=${state} text=${text}>

@@ -44,7 +44,7 @@ export function Overview({ cluster, stats }) {
     <${Nodes} cluster=${cluster} stats=${stats} />`;
 }
 
-// A dashboard with TLS links to no dashboard without it. A token that the user types there could be intercepted.
+// A dashboard with TLS links to no dashboard without it. An access token typed there could be intercepted.
 const isSafe = url => location.protocol === 'http:' || url.startsWith('https:');
 
 function Nodes({ cluster, stats }) {
@@ -52,7 +52,7 @@ function Nodes({ cluster, stats }) {
   const gateways = [...processes]
     .filter(([, { kind }]) => kind === 'gateway')
     .map(([id, { name }]) => ({ id, name, role: 'gateway', reachable: true }));
-  const order = ['primary', 'secondary', 'learner', 'copies', 'down', 'gateway'];
+  const order = ['primary', 'secondary', 'learner', 'cache', 'down', 'gateway'];
   const down = cluster.down.map(({ name }) => ({ name, role: 'down' }));
   const byRole = (one, other) => order.indexOf(one.role) - order.indexOf(other.role);
   const rows = [...cluster.nodes, ...down, ...gateways].sort(byRole);

@@ -36,11 +36,11 @@ export function situationOf(cluster, stats, events = []) {
   if (secondary && cluster.failoverPossible) {
     const roles = `${primary} is the primary, ${secondary} is in sync. If one of them is lost, the other goes on.`;
     const slowDisks = describeSlowDisks(stats, [primary, secondary]);
-    const copies = describeCopies(cluster.nodes.length - 2);
+    const cacheNodes = describeCacheNodes(cluster.nodes.length - 2);
     return {
       level: slowDisks !== '' || down.length > 0 ? 'warning' : 'good',
       title: twoNodesTitle,
-      why: takeoverText + roles + slowDisks + copies,
+      why: takeoverText + roles + slowDisks + cacheNodes,
     };
   }
 
@@ -49,7 +49,7 @@ export function situationOf(cluster, stats, events = []) {
       level: 'warning',
       title: `${maintained.name} is away for maintenance`,
       why:
-        `It left ${since(maintained.since)} ago, and its place is kept. ` +
+        `It left ${since(maintained.since)} ago, and is in its restart grace. ` +
         `Until it is back, new writes are on ${primary} alone.`,
     };
   }
@@ -99,10 +99,10 @@ function describeSlowDisks(stats, masterNames) {
     .join('');
 }
 
-function describeCopies(otherNodes) {
+function describeCacheNodes(otherNodes) {
   if (otherNodes <= 0) return '';
-  const nodesKeep = otherNodes === 1 ? 'One more node keeps' : `${otherNodes} more nodes keep`;
-  return ` ${nodesKeep} copies of the keys that clients read.`;
+  const nodesCache = otherNodes === 1 ? 'One more node caches' : `${otherNodes} more nodes cache`;
+  return ` ${nodesCache} the keys that clients read.`;
 }
 
 function describeSync(stats, learner) {

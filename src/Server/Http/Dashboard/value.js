@@ -126,7 +126,7 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
   useEffect(() => {
     const ended = new AbortController();
     const start = async () => {
-      // During a failover there may be only an old copy, or no answer at all.
+      // During a failover there may be only an old cached entry, or no answer at all.
       let found = await load();
       while (found?.isStale || [0, 503].includes(found?.failed)) {
         await new Promise(resolve => setTimeout(resolve, retryMs));
@@ -210,7 +210,7 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
       <h2 class="key">${name}</h2>
       ${exists && html`<p class="hint">${describe(value)}</p>`}
       ${isGone ? html`<p role="alert">This key does not exist.</p>` : html`<${Failure} error=${error} />`}
-      ${value?.isStale && html`<p class="failure" role="status">No master answers. This copy may be old.</p>`}
+      ${value?.isStale && html`<p class="failure" role="status">No master answers. This cached entry may be old.</p>`}
       ${newer && html`<${Conflict} newer=${newer} onTake=${closeDraft} onKeep=${() => store(newer.etag)} />`}
       ${body()}
     </section>`;

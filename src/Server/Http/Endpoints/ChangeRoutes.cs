@@ -22,7 +22,7 @@ internal sealed class ChangeRoutes(
     ServerOptions options,
     ConnectionLimit connections,
     TimeProvider time,
-    HttpScheduler scheduler,
+    ClientScheduler scheduler,
     ILogger<ChangeFeed> logger,
     IHostApplicationLifetime lifetime
 )
@@ -67,7 +67,7 @@ internal sealed class ChangeRoutes(
         return ServeWithinLimitsAsync(context, since, filter, isLive: live != "false");
     }
 
-    // Limits the filter to the keys that the request's bearer token may read. Returns an error if the bearer token may
+    // Limits the filter to the keys that the request's access token may read. Returns an error if the access token may
     // read none of the filter's keys; otherwise null.
     private static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref ChangeFilter filter)
     {
@@ -144,13 +144,13 @@ internal sealed class ChangeRoutes(
 
     private async Task ServeWithinLimitsAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
     {
-        if (Interlocked.Increment(ref _openStreams) > options.MaxChangeStreams)
+        if (Interlocked.Increment(ref _openStreams) > options.MaxWatchers)
         {
             Interlocked.Decrement(ref _openStreams);
             await ResponseWriter.WriteUnavailableAsync(
                 context,
                 ProblemType.Busy,
-                $"this process already serves {options.MaxChangeStreams} streams of changes"
+                $"this process already serves {options.MaxWatchers} streams of changes"
             );
             return;
         }
@@ -233,7 +233,7 @@ internal sealed class ChangeRoutes(
             ChangesOutcome.Gone => new ApiProblem(
                 StatusCodes.Status410Gone,
                 ProblemType.Gone,
-                result.Detail ?? "the position is too old or belongs to another history; list the keys again",
+                result.Detail ?? "the position is too old or belongs to another timeline; list the keys again",
                 Node: result.Node
             ),
             ChangesOutcome.Unavailable => ApiProblem.Unavailable(

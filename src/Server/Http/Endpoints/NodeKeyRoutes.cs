@@ -79,7 +79,7 @@ internal sealed class NodeKeyRoutes(
 
         // A connection gets at most half of the budget.
         ClientAccount account = context.GetAccount();
-        if (!account.TryReserve(Math.Min(PageBytes, options.MaxBytesInFlight / 2)))
+        if (!account.TryReserve(Math.Min(PageBytes, options.MaxClientMemory / 2)))
         {
             await Problems.WriteAsync(context, ApiProblem.Busy);
             return;
@@ -166,7 +166,7 @@ internal sealed class NodeKeyRoutes(
         }
     }
 
-    // Reads a page. "prefix" is the key prefix to which the request's bearer token is limited, or null. If there is a
+    // Reads a page. "prefix" is the key prefix to which the request's access token is limited, or null. If there is a
     // prefix, the page has only keys that begin with the prefix, and its Next is null once no such key can follow. A
     // page may be empty although more keys follow.
     private async ValueTask<KeysResult> ReadAsync(

@@ -27,7 +27,7 @@ internal static class Routes
         MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
 
-        // The fallback answers 404 or 405 if no route matches. WithKeys admits bearer tokens that are limited to a key
+        // The fallback answers 404 or 405 if no route matches. WithKeys admits access tokens that are limited to a key
         // prefix, and WithIdempotencyKey admits requests with that header. Otherwise such requests would get 403 or
         // 400, and the client would not learn that its route is wrong.
         app.MapFallback("{**path}", app.ServiceProvider.GetRequiredService<ExactMatcherPolicy>().RefuseAsync)
@@ -56,8 +56,8 @@ internal static class Routes
         noKeys.MapMethods("/v1/access", GetOrHead, ServiceRoutes.AccessAsync);
         noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
 
-        // The next routes describe the whole cluster. They have no WithKeys, so a bearer token that is limited to a key
-        // prefix cannot use them.
+        // The next routes describe the whole cluster. They have no WithKeys, so an access token that is limited to a
+        // key prefix cannot use them.
         StatsRoutes stats = Create<StatsRoutes>(reads);
         reads.MapMethods("/v1/activity", GetOrHead, stats.ShowStatsAsync);
         reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);

@@ -10,7 +10,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// Serves the status of the cluster (<c>/v1/cluster</c>), the rights of a bearer token (<c>/v1/access</c>), and the
+/// Serves the status of the cluster (<c>/v1/cluster</c>), the rights of an access token (<c>/v1/access</c>), and the
 /// OpenAPI document.
 /// </summary>
 internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
@@ -24,7 +24,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
         TimeSpan.FromMilliseconds(500),
         time
     );
-    private readonly SharedBody<ClusterStatus> _recentStatusBody = new(ToJson);
+    private readonly SerializedBodyCache<ClusterStatus> _recentStatusBody = new(ToJson);
 
     public static Task OpenApiAsync(HttpContext context) =>
         ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, ignoresMemoryLimit: true);
@@ -49,7 +49,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     }
 
     /// <summary>
-    /// Responds with the rights of the request's bearer token. If no tokens are configured, every client is an
+    /// Responds with the rights of the request's access token. If no tokens are configured, every client is an
     /// administrator.
     /// </summary>
     public static Task AccessAsync(HttpContext context, RequestTarget target)
@@ -117,7 +117,6 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 
     private static MastersBody ToBody(MasterView view, MissingMaster[] missing, Availability availability) =>
         new(
-            Number: 0, // the API defines this member as always 0
             view.Epoch,
             view.Primary.Name,
             Secondary: view.OtherInSync ? view.Other?.Name : null,

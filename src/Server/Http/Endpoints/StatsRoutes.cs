@@ -13,7 +13,7 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 {
     private const int DefaultLimit = 20;
 
-    private readonly SharedBody<ClusterStats> _statsBody = new(StatsToJson);
+    private readonly SerializedBodyCache<ClusterStats> _statsBody = new(StatsToJson);
 
     public async Task ShowStatsAsync(HttpContext context, RequestTarget target)
     {

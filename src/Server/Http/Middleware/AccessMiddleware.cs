@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Runs after ASP.NET's authorization has checked the role of the bearer token. If the token has a key prefix, limits
+/// Runs after ASP.NET's authorization has checked the role of the access token. If the token has a key prefix, limits
 /// the request to the keys that begin with that prefix. If the token is revoked while the request runs, aborts the
 /// request, but only on a route with <c>RouteMetadata.AbortedOnRevocation</c>. Also refuses an idempotency key on a
 /// route that does not support one.

@@ -19,7 +19,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
         if (RequestTrace.Current is { } span && IsUnauthenticatedFailure(context))
         {
-            // Drop the trace. Otherwise a client without a bearer token could flood the collector of traces.
+            // Drop the trace. Otherwise a client without an access token could flood the collector of traces.
             span.IsAllDataRequested = false;
             span.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
         }

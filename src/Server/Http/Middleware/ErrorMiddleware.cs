@@ -52,7 +52,7 @@ internal sealed partial class ErrorMiddleware(
                     ClosesConnection: true
                 );
             case OperatorRefusedException:
-                // This process is a gateway. The gateway has accepted the bearer token of an administrative request and
+                // This process is a gateway. The gateway has accepted the access token of an administrative request and
                 // passed the request on to a node, but the node has refused the token.
                 return ApiProblem.Forbidden(exception.Message);
             case StoreFailedException:

@@ -9,7 +9,6 @@ namespace Diststore.Server.Http.Middleware;
 /// <summary>The metrics of the HTTP API. Thread-safe.</summary>
 internal sealed class HttpInstruments
 {
-    /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Http";
 
     // The status codes are boxed in advance, which saves an allocation for each request.
@@ -43,11 +42,10 @@ internal sealed class HttpInstruments
             "diststore.token.writes",
             () => stats.ReadWritesByToken().Select(pair => MeasureWrites(tokenName: pair.Key, writes: pair.Value)),
             "{request}",
-            "Requests that write, by the name of the token."
+            "Requests that write, by the name of the access token."
         );
     }
 
-    /// <summary>Records a request that has ended.</summary>
     public void OnEnded(HttpContext context, Endpoint route, TimeSpan duration)
     {
         _duration.Record(
@@ -65,7 +63,7 @@ internal sealed class HttpInstruments
 
     private Measurement<long> MeasureWrites(string tokenName, long writes)
     {
-        // RequestStats counts the writes without a bearer token under the empty name.
+        // RequestStats counts the writes without an access token under the empty name.
         if (tokenName.Length == 0)
         {
             return new Measurement<long>(writes, _nodeTag);

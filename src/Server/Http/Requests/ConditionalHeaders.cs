@@ -9,7 +9,6 @@ namespace Diststore.Server.Http.Requests;
 /// <summary>Parses <c>If-Match</c> and <c>If-None-Match</c> (RFC 9110, section 13.1).</summary>
 internal static class ConditionalHeaders
 {
-    /// <summary>Returns whether a request has a condition.</summary>
     public static bool HasCondition(IHeaderDictionary headers) =>
         headers.IfMatch.Count > 0 || headers.IfNoneMatch.Count > 0;
 

@@ -115,11 +115,11 @@ internal static class IdempotencyKeys
 
         // A second hash gives the name of the idempotency record. This hash includes TokenPrincipal.Id, so the
         // idempotency keys of different callers cannot collide. For a caller in the tokens file, Id is the caller's
-        // name. So the caller's records are still found after the caller has got a new bearer token.
+        // name. So the caller's records are still found after the caller has got a new access token.
         Append(hash, request.HttpContext.User is TokenPrincipal principal ? principal.Id : []);
         Append(hash, Encoding.UTF8.GetBytes(idempotencyKey));
         return new IdempotencyToken(
-            InternalKeys.IdempotencyRecord(hash.GetHashAndReset()),
+            SystemKeys.IdempotencyRecord(hash.GetHashAndReset()),
             fingerprint,
             ReadLifetime(request.Headers)
         );

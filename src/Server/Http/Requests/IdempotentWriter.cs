@@ -8,12 +8,12 @@ namespace Diststore.Server.Http.Requests;
 /// <summary>
 /// Sends the write of an HTTP request. A write with an idempotency key must carry a committed position from before its
 /// first attempt. From this position the primary can tell whether the request's idempotency record may have expired. If
-/// so, the primary refuses the write as outdated. This class supplies the position. Thread-safe.
+/// so, the primary refuses the write with "position expired". This class supplies the position. Thread-safe.
 /// </summary>
 internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
 {
-    // A write that is refused as outdated is sent again with the current position, which the refusal contains. The
-    // position from a refusal can be outdated too, but only if a new history has just begun, so three attempts are
+    // A write whose position has expired is sent again with the current position, which the refusal contains. The
+    // position from a refusal can have expired too, but only if a new timeline has just begun, so three attempts are
     // enough.
     private const int MaxAttempts = 3;
 
@@ -21,8 +21,8 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
 
     /// <summary>
     /// Sends the write. If the request has the header <c>Idempotency-Position</c>, uses the client's position, and
-    /// returns a refusal as outdated to the client. Otherwise uses a recent position that this process knows, and after
-    /// such a refusal sends the write again with a newer position.
+    /// returns the refusal "position expired" to the client. Otherwise uses a recent position that this process knows,
+    /// and after such a refusal sends the write again with a newer position.
     /// </summary>
     public ValueTask<WriteResult> WriteAsync(HttpContext context, PrimaryRequest transaction)
     {
@@ -57,7 +57,7 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
         {
             result = await diststore.WriteAsync(transaction.WithPosition(position), cancellationToken);
             _recentPosition.Update(result);
-            if (result.Outcome != WriteOutcome.Outdated)
+            if (result.Outcome != WriteOutcome.PositionExpired)
             {
                 return result;
             }
@@ -66,7 +66,7 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
         }
 
         // Every attempt was refused, so nothing was done. A client that sends no Idempotency-Position cannot handle the
-        // outcome Outdated. So report Unavailable, which tells the client to try again.
+        // outcome PositionExpired. So report Unavailable, which tells the client to try again.
         return result with
         {
             Outcome = WriteOutcome.Unavailable,

@@ -53,7 +53,6 @@ internal static class JsonValues
         return bytes;
     }
 
-    /// <summary>Reads the version of an entry.</summary>
     public static LogPosition ReadVersion(ref Utf8JsonReader reader)
     {
         string text = ReadText(ref reader);
@@ -97,7 +96,6 @@ internal static class JsonValues
 /// <summary>A value that the API refuses. The message goes to the client; the serializer adds the path.</summary>
 internal sealed class InvalidJsonValueException(string message) : JsonException(message);
 
-/// <summary>Reads one JSON value.</summary>
 internal delegate T JsonValueReader<out T>(ref Utf8JsonReader reader);
 
 /// <summary>Makes the serializer read values of a type with <paramref name="read"/>.</summary>

@@ -19,7 +19,7 @@ namespace Diststore.Server.Http.Responses;
 /// </param>
 /// <param name="Failed">For status 412: the indexes of the conditions that a transaction did not meet.</param>
 /// <param name="Position">
-/// If the request's <c>Idempotency-Position</c> is outdated: the position for the next attempt.
+/// If the request's <c>Idempotency-Position</c> has expired: the position for the next attempt.
 /// </param>
 internal sealed record ApiProblem(
     int Status,
@@ -84,7 +84,7 @@ internal sealed record ApiProblem(
         new(
             StatusCodes.Status503ServiceUnavailable,
             ProblemType.Busy,
-            "busy: requests and responses in progress use all of Limits:MaxBytesInFlight; nothing was done, try again",
+            "busy: requests and responses in progress use all of Limits:MaxClientMemory; nothing was done, try again",
             ClosesConnection: true
         );
 

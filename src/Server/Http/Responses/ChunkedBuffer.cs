@@ -15,7 +15,6 @@ internal sealed class ChunkedBuffer : IBufferWriter<byte>
     private readonly List<Memory<byte>> _written = []; // the used part of each chunk
     private byte[] _lastChunk = [];
 
-    /// <summary>The number of written bytes.</summary>
     public long Length { get; private set; }
 
     public void Advance(int count)

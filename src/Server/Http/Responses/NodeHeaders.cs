@@ -30,7 +30,7 @@ internal sealed class NodeHeaders
     private readonly StringValues _name;
 
     // Two values of Cache-Status for each member of the enum Forwarding: without "stored", and with it. "stored" means
-    // that the node has kept a copy.
+    // that the node has cached the entry.
     private readonly StringValues[] _cacheStatus;
 
     private NodeHeaders(string node)

@@ -37,7 +37,7 @@ internal static class ProblemType
     public const string Conflict = "conflict";
 
     /// <summary>409: the Idempotency-Position is too old. The response has a new one.</summary>
-    public const string OutdatedPosition = "outdated-position";
+    public const string PositionExpired = "position-expired";
 
     /// <summary>409: the key is a Redis collection in pages, and has no value that HTTP could return.</summary>
     public const string PagedKey = "paged-key";
@@ -69,7 +69,7 @@ internal static class ProblemType
     /// <summary>501.</summary>
     public const string NotImplemented = "not-implemented";
 
-    /// <summary>504: with <c>only-if-cached</c>, the node has no copy that is fresh enough.</summary>
+    /// <summary>504: with <c>only-if-cached</c>, the node has no cached entry that is fresh enough.</summary>
     public const string NotCached = "not-here";
 
     /// <summary>503 on a write: nothing was changed, so a repeat is safe.</summary>

@@ -57,7 +57,7 @@ internal static class Problems
     }
 
     /// <summary>
-    /// Returns true if the status says that a request was refused because of its bearer token, host or origin.
+    /// Returns true if the status says that a request was refused because of its access token, host or origin.
     /// </summary>
     public static bool IsRefusal(int status) =>
         status

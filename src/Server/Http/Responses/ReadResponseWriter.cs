@@ -150,7 +150,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
             ReadOutcome.NotCached => new ApiProblem(
                 StatusCodes.Status504GatewayTimeout,
                 ProblemType.NotCached,
-                result.Detail ?? "this node has no copy that is fresh enough",
+                result.Detail ?? "this node has no cached entry that is fresh enough",
                 Node: result.Node
             ),
             ReadOutcome.UnknownNode => new ApiProblem(

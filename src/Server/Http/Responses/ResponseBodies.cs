@@ -49,7 +49,6 @@ internal sealed record ClusterResponse(
 );
 
 internal sealed record MastersBody(
-    int Number, // the API defines this member as always 0
     long Epoch,
     string Primary,
     string? Secondary,
@@ -59,8 +58,8 @@ internal sealed record MastersBody(
     IEnumerable<MissingBody> Missing
 );
 
-// A master that does not respond, but that the cluster waits for, because the master is in the in-sync set or has a
-// restart reservation.
+// A master that does not respond, but that the cluster waits for, because the master is in the in-sync set or in its
+// restart grace.
 internal sealed record MissingBody(string Name, DateTimeOffset Since, bool Maintenance);
 
 // Applied is the node's applied position, Last the end of its log, and Version the version of its software.

@@ -136,10 +136,10 @@ internal static class ResponseWriter
                 ProblemType.IdempotencyKeyReused,
                 $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done"
             ),
-            WriteOutcome.Outdated => new ApiProblem(
+            WriteOutcome.PositionExpired => new ApiProblem(
                 StatusCodes.Status409Conflict,
-                ProblemType.OutdatedPosition,
-                $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier "
+                ProblemType.PositionExpired,
+                $"the {KnownHeaders.IdempotencyPosition} has expired, so this attempt did nothing; if all earlier "
                     + "attempts were refused too, send the request again with the position of this response",
                 Position: result.Committed
             ),

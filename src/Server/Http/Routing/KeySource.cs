@@ -1,13 +1,13 @@
 namespace Diststore.Server.Http.Routing;
 
 /// <summary>
-/// Says where the requests of a route name the keys of entries. A bearer token can be limited to a key prefix, and
+/// Says where the requests of a route name the keys of entries. An access token can be limited to a key prefix, and
 /// <c>RequestAccess</c> needs the keys of a request to check that limit.
 /// </summary>
 internal enum KeySource
 {
     /// <summary>
-    /// The route does not say where its keys are. A bearer token that is limited to a key prefix cannot use the route.
+    /// The route does not say where its keys are. An access token that is limited to a key prefix cannot use the route.
     /// </summary>
     Unstated = 0,
 

@@ -6,9 +6,7 @@ internal enum RequestKind
     /// <summary>Not counted: requests of operators, and streams, whose duration is no measure of latency.</summary>
     Uncounted = 0,
 
-    /// <summary>Counted as reads.</summary>
     Read = 1,
 
-    /// <summary>Counted as writes.</summary>
     Write = 2,
 }

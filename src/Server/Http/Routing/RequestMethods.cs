@@ -9,7 +9,6 @@ namespace Diststore.Server.Http.Routing;
 /// </summary>
 internal static class RequestMethods
 {
-    /// <summary>Returns true for GET and HEAD.</summary>
     public static bool IsRead(this HttpRequest request) => request.Method is "GET" or "HEAD";
 
     public static bool IsGet(this HttpRequest request) => request.Method is "GET";

@@ -7,8 +7,8 @@ namespace Diststore.Server.Http.Routing;
 internal static class RouteMetadata
 {
     /// <summary>
-    /// Says where a request names the keys of entries. Without this call, a bearer token that is limited to a prefix of
-    /// keys cannot use the route.
+    /// Says where a request names the keys of entries. Without this call, an access token that is limited to a prefix
+    /// of keys cannot use the route.
     /// </summary>
     public static T WithKeys<T>(this T route, KeySource source)
         where T : IEndpointConventionBuilder => route.WithMetadata(new KeysMetadata(source));
@@ -24,7 +24,7 @@ internal static class RouteMetadata
         where T : IEndpointConventionBuilder => route.WithMetadata(new IdempotencyMetadata());
 
     /// <summary>
-    /// Aborts a running request if its bearer token is revoked. Routes that write do not use this, because the client
+    /// Aborts a running request if its access token is revoked. Routes that write do not use this, because the client
     /// of an aborted write would not know its outcome.
     /// </summary>
     public static T AbortedOnRevocation<T>(this T route)

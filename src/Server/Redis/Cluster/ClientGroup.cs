@@ -21,7 +21,7 @@ internal sealed class ClientGroup
 
     public void AddMasterName(string name)
     {
-        // Clients split an event at its spaces. A name with spaces could send them, with their tokens, anywhere.
+        // Clients split an event at its spaces. A name with spaces could send them, with their access tokens, anywhere.
         if (!name.ContainsAnyExceptInRange('!', '~'))
         {
             lock (_lock)

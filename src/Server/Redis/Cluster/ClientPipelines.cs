@@ -59,7 +59,7 @@ internal sealed class ClientPipelines(
             throw (outcome.Failure ?? Failure.Unknown("the reply was lost")).ToException();
         }
 
-        Call.RequireNoError(Errors.TextOf(outcome.Result.Results[0]));
+        CommandContext.RequireNoError(Errors.TextOf(outcome.Result.Results[0]));
         return outcome.Result;
     }
 

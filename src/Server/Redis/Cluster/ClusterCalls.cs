@@ -43,7 +43,9 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
 
     public ILogger Logger => logger;
 
-    /// <summary>The last time at which this process lost the primary, or the link of its subscribers.</summary>
+    /// <summary>
+    /// The last time at which this process lost the primary, or the broker session of its subscribers.
+    /// </summary>
     public LastFailure LastFailure { get; } = new();
 
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
@@ -59,7 +61,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         );
     }
 
-    /// <summary>Reads a key, or its copy.</summary>
+    /// <summary>Reads a key, from the local cache if possible.</summary>
     public ValueTask<ReadResult> GetAsync(string key)
     {
         ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong: false));
@@ -124,6 +126,6 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         return timeLeft > TimeSpan.Zero ? timeLeft : TimeSpan.Zero;
     }
 
-    // A strong read never uses a copy. NoStore keeps the read from creating a copy too.
+    // A strong read never uses the local cache. NoStore also keeps the read from filling it.
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 }

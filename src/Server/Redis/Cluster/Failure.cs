@@ -9,7 +9,7 @@ internal sealed record Failure(string Text)
     public const string MaxClients = "ERR max number of clients reached";
 
     /// <summary>This process has no memory for the command or its reply at the moment.</summary>
-    public static Failure NoMemory { get; } = NothingDone("Limits:MaxBytesInFlight is reached; try again");
+    public static Failure NoMemory { get; } = NothingDone("Limits:MaxClientMemory is reached; try again");
 
     public static Failure EarlierFailed { get; } =
         NothingDone("the cluster has failed an earlier command of this connection; try again");

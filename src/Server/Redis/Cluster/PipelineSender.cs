@@ -5,7 +5,7 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
-/// Sends the pipelines of all connections of a process to the primary. A token here is always an idempotency token.
+/// Sends the pipelines of all connections of a process to the primary.
 /// Thread-safe.
 /// </summary>
 internal sealed class PipelineSender
@@ -31,7 +31,7 @@ internal sealed class PipelineSender
     private readonly ReplyConfirmer _confirmer;
 
     /// <param name="cluster">The cluster.</param>
-    /// <param name="random">Creates tokens. Must be thread-safe if sessions run on several threads.</param>
+    /// <param name="random">Creates idempotency tokens. Must be thread-safe if sessions run on several threads.</param>
     /// <param name="maxValueBytes">The maximum length of a value.</param>
     public PipelineSender(ClusterCalls cluster, Random random, int maxValueBytes)
     {
@@ -47,7 +47,8 @@ internal sealed class PipelineSender
     private TimeProvider Time => _cluster.Time;
 
     /// <summary>
-    /// Sends a pipeline that begins with a write. After a failover, repeats the request with the same token.
+    /// Sends a pipeline that begins with a write. After a failover, repeats the request with the same idempotency
+    /// token.
     /// </summary>
     /// <param name="pipeline">At least one command.</param>
     /// <param name="inDoubt">The token of an earlier request of this client that may still take effect.</param>
@@ -163,7 +164,7 @@ internal sealed class PipelineSender
         SendUntilAnsweredAsync(new CommandRequest(pipelines, token).As(Attempt.Fence), began, CancellationToken.None);
 
     // Sends a request until the primary answers or the time is up. After the first unknown outcome, the request is
-    // a repeat. From then on, the token keeps its committed position, which is from before that attempt.
+    // a repeat. From then on, the idempotency token keeps its committed position, which is from before that attempt.
     // The primary uses the position to tell whether the request's idempotency record may have expired.
     private async ValueTask<RequestOutcome> SendUntilAnsweredAsync(
         PrimaryRequest request,
@@ -202,10 +203,10 @@ internal sealed class PipelineSender
                 return new RequestOutcome(Results: null, new Failure($"ERR {result.Detail}"));
             }
 
-            if (result.Outcome == WriteOutcome.Outdated && request.IsRepeat)
+            if (result.Outcome == WriteOutcome.PositionExpired && request.IsRepeat)
             {
                 // An earlier attempt may have taken effect, but its idempotency record may have expired. The primary
-                // refuses all further attempts as outdated, so the request is no longer in doubt.
+                // refuses all further attempts with PositionExpired, so the request is no longer in doubt.
                 return new RequestOutcome(
                     Results: null,
                     Failure.Unknown("the primary no longer remembers its outcome")
@@ -213,7 +214,7 @@ internal sealed class PipelineSender
             }
 
             // After an unknown outcome, the request may have taken effect, so further attempts are repeats. But the
-            // primary refuses a token without a position as outdated.
+            // primary refuses an idempotency token without a position with PositionExpired.
             if (result.Outcome == WriteOutcome.Unknown && request.IdempotencyToken!.Position is not null)
             {
                 request = request.AfterUnknownOutcome();
@@ -225,7 +226,7 @@ internal sealed class PipelineSender
                 return FailureOf(request, result.Detail ?? ClusterCalls.NoAnswer);
             }
 
-            if (result.Outcome == WriteOutcome.Outdated)
+            if (result.Outcome == WriteOutcome.PositionExpired)
             {
                 // No attempt has taken effect, so the request is sent again at once, with a newer committed position.
                 request = request.WithPosition(result.Committed);
@@ -242,7 +243,7 @@ internal sealed class PipelineSender
         // Redis clients send no idempotency key. Random bytes stand in for the hash of an idempotency key.
         Span<byte> hash = stackalloc byte[HashBytes];
         _random.NextBytes(hash);
-        string recordKey = InternalKeys.IdempotencyRecord(hash);
+        string recordKey = SystemKeys.IdempotencyRecord(hash);
         return new IdempotencyToken(recordKey, NoFingerprint, ClusterCalls.MaxWait, _recentPosition.Value);
     }
 }

@@ -19,8 +19,8 @@ internal enum NextStep
 /// <param name="Reply">The time since the reply was sent.</param>
 /// <param name="PreviousReply">The same for the connection's previous pop, or for this one if it is the first.</param>
 /// <param name="Failure">
-/// The time since this process lost the primary or the link of its subscribers, or answered LOADING or UNKNOWN to the
-/// client's <see cref="ClientGroup"/>.
+/// The time since this process lost the primary or the broker session of its subscribers, or answered LOADING or
+/// UNKNOWN to the client's <see cref="ClientGroup"/>.
 /// </param>
 internal readonly record struct PopDelivery(
     bool HasArrived,

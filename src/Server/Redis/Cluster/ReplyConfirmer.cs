@@ -34,7 +34,8 @@ internal sealed class ReplyConfirmer
         }
     }
 
-    // A confirmation has no token, so it passes while the records are full. If it fails, the records expire as usual.
+    // A confirmation has no idempotency token, so it passes while the records are full. If it fails, the records expire
+    // as usual.
     private async Task<WriteResult> SendWaitingAsync(ClusterCalls cluster)
     {
         await Task.Delay(CollectTime, cluster.Time);

@@ -19,7 +19,6 @@ internal readonly record struct RequestOutcome(
         "the primary has not answered, and a script is not sent twice; try again"
     );
 
-    /// <summary>Returns the outcome of one pipeline.</summary>
     public PipelineOutcome Of(int index) =>
         Results is [] ? new(Result: null, Fenced) : new(Results?[index], Failure, InDoubt);
 }

@@ -5,8 +5,8 @@ namespace Diststore.Server.Redis.Cluster;
 /// <summary>A blocking command, from before its first attempt until its reply. Thread-safe.</summary>
 /// <param name="sessionId">The session.</param>
 /// <param name="keys">The stored keys, each once.</param>
-/// <param name="line">See <see cref="BlockSpec.Line"/>.</param>
-internal sealed class Waiter(int sessionId, string[] keys, string? line)
+/// <param name="waitQueue">See <see cref="BlockSpec.WaitQueue"/>.</param>
+internal sealed class Waiter(int sessionId, string[] keys, string? waitQueue)
 {
     private volatile TaskCompletionSource _wakeUp = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isWoken;
@@ -16,7 +16,7 @@ internal sealed class Waiter(int sessionId, string[] keys, string? line)
 
     public string[] Keys => keys;
 
-    public string? Line => line;
+    public string? WaitQueue => waitQueue;
 
     /// <summary>True if a key may have changed since the last attempt began.</summary>
     public bool IsWoken => _isWoken;
@@ -33,7 +33,7 @@ internal sealed class Waiter(int sessionId, string[] keys, string? line)
     /// <summary>
     /// Set by a wake-up, and completed when the waiter leaves or has found nothing. Guarded by <see cref="Waiters"/>.
     /// </summary>
-    public TaskCompletionSource? Turn { get; set; }
+    public TaskCompletionSource? PendingRetry { get; set; }
 
     /// <summary>Forgets the earlier wake-ups, because the next attempt sees their changes.</summary>
     public void BeginAttempt()
@@ -44,7 +44,7 @@ internal sealed class Waiter(int sessionId, string[] keys, string? line)
 
     public void Wake()
     {
-        Turn ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
+        PendingRetry ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
         _isWoken = true;
         _wakeUp.TrySetResult();
     }
@@ -101,26 +101,29 @@ internal sealed class Waiters(TimeProvider time)
     }
 
     /// <summary>Adds a waiter. Do this before its first attempt. Otherwise it could miss a change.</summary>
-    /// <returns>Ends after the turn of a blocked rival that was just woken, and so must try first.</returns>
+    /// <returns>If the first waiter of the same wait queue was just woken, completes after its retry.</returns>
     public async Task AddAsync(Waiter waiter)
     {
-        Task earlierTurn = Task.CompletedTask;
+        Task earlierRetry = Task.CompletedTask;
         lock (_lock)
         {
             foreach (string key in waiter.Keys)
             {
                 _byKey.TryAdd(key, []);
-                if (FirstRivalOf(waiter, key) is { Turn: { } turn } rival && _blocked.ContainsKey(rival.SessionId))
+                if (
+                    FirstInWaitQueueOf(waiter, key) is { PendingRetry: { } retry } first
+                    && _blocked.ContainsKey(first.SessionId)
+                )
                 {
-                    earlierTurn = turn.Task;
+                    earlierRetry = retry.Task;
                 }
 
                 _byKey[key].Add(waiter);
             }
         }
 
-        // Returns to the caller's scheduler. A timed wait for the turn itself would use the thread pool.
-        await earlierTurn;
+        // Returns to the caller's scheduler. A timed wait for the retry itself would use the thread pool.
+        await earlierRetry;
     }
 
     /// <summary>Counts a waiter as blocked, after an attempt without a reply.</summary>
@@ -131,13 +134,13 @@ internal sealed class Waiters(TimeProvider time)
             _blocked[waiter.SessionId] = waiter;
             if (!waiter.IsWoken)
             {
-                waiter.Turn?.SetResult();
-                waiter.Turn = null;
+                waiter.PendingRetry?.SetResult();
+                waiter.PendingRetry = null;
             }
         }
     }
 
-    /// <summary>Removes a waiter. If it may leave elements behind, wakes the next waiter of its line.</summary>
+    /// <summary>Removes a waiter. If it may leave elements behind, wakes the next waiter of its wait queue.</summary>
     public void Remove(Waiter waiter, bool hasFoundNothing)
     {
         lock (_lock)
@@ -147,7 +150,7 @@ internal sealed class Waiters(TimeProvider time)
                 _lastUnblockedAt = time.GetTimestamp();
             }
 
-            waiter.Turn?.SetResult();
+            waiter.PendingRetry?.SetResult();
             foreach (string key in waiter.Keys)
             {
                 List<Waiter> waiters = _byKey[key];
@@ -158,7 +161,7 @@ internal sealed class Waiters(TimeProvider time)
                 }
                 else if (waiter.IsWoken || !hasFoundNothing)
                 {
-                    FirstRivalOf(waiter, key)?.Wake();
+                    FirstInWaitQueueOf(waiter, key)?.Wake();
                 }
             }
         }
@@ -193,7 +196,7 @@ internal sealed class Waiters(TimeProvider time)
             {
                 if (_byKey.TryGetValue(key, out List<Waiter>? waiters))
                 {
-                    WakeFirstOfEach(waiters, static waiter => waiter.Line ?? (object)waiter);
+                    WakeFirstOfEach(waiters, static waiter => waiter.WaitQueue ?? (object)waiter);
                     hasWaiters = true;
                 }
             }
@@ -205,7 +208,9 @@ internal sealed class Waiters(TimeProvider time)
     /// <summary>Wakes the waiters of all keys, because the poll may have missed changes.</summary>
     public void WakeAll() => Wake(_byKey.Keys);
 
-    /// <summary>Once a second, wakes the first waiter of each line. So waiters are served even if polls fail.</summary>
+    /// <summary>
+    /// Once a second, wakes the first waiter of each wait queue. So waiters are served even if polls fail.
+    /// </summary>
     public void RetryIfDue()
     {
         lock (_lock)
@@ -218,17 +223,17 @@ internal sealed class Waiters(TimeProvider time)
             _retriedAt = time.GetTimestamp();
             foreach (List<Waiter> waiters in _byKey.Values)
             {
-                WakeFirstOfEach(waiters, static waiter => waiter.Line);
+                WakeFirstOfEach(waiters, static waiter => waiter.WaitQueue);
             }
         }
     }
 
-    private Waiter? FirstRivalOf(Waiter waiter, string key) =>
-        waiter.Line is null ? null : _byKey[key].Find(other => other.Line == waiter.Line);
+    private Waiter? FirstInWaitQueueOf(Waiter waiter, string key) =>
+        waiter.WaitQueue is null ? null : _byKey[key].Find(other => other.WaitQueue == waiter.WaitQueue);
 
-    private static void WakeFirstOfEach(List<Waiter> waiters, Func<Waiter, object?> lineOf)
+    private static void WakeFirstOfEach(List<Waiter> waiters, Func<Waiter, object?> waitQueueOf)
     {
-        foreach (Waiter first in waiters.DistinctBy(lineOf))
+        foreach (Waiter first in waiters.DistinctBy(waitQueueOf))
         {
             first.Wake();
         }

@@ -19,17 +19,17 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     // Timers use a coarse clock, and can fire this much too early.
     private static readonly TimeSpan TimerTolerance = TimeSpan.FromMilliseconds(4);
 
-    // A rival's turn can last long, if its key changes all the time or there is no primary.
-    private static readonly TimeSpan MaxWaitForRival = TimeSpan.FromMilliseconds(250);
+    // The retry of an earlier waiter can last long, if its key changes all the time or there is no primary.
+    private static readonly TimeSpan MaxWaitForEarlierRetry = TimeSpan.FromMilliseconds(250);
 
     private bool _isConnected = true;
     private CommandResult? _result; // null until an attempt has found something
     private Failure? _failure; // of the last attempt, or of the wait
     private string? _popId; // of the attempt that has, or may have, left an unacked pop
 
-    private Backend Backend => session.Backend;
+    private RedisServices Services => session.Services;
 
-    private TimeProvider Time => Backend.Cluster.Time;
+    private TimeProvider Time => Services.Cluster.Time;
 
     // The outcome is known if nothing was done. With an unacked pop, an unknown outcome can be undone.
     private bool MayTryAgain => _result is null && (_failure is null or { IsNothingDone: true } || _popId is not null);
@@ -39,7 +39,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     {
         // Unlike other commands, this one can keep its memory for any time.
         int waiterBytes = command.Keys.Sum(static key => Entry.SizeOfKey(key) + Waiters.KeyBytes);
-        Call.Require(session.Client.TryHold(waiterBytes), Failure.NoMemory.Text);
+        CommandContext.Require(session.Client.TryHold(waiterBytes), Failure.NoMemory.Text);
         session.WaitingBytes += waiterBytes;
         await TryUntilEndAsync(command);
         session.WaitingBytes -= waiterBytes;
@@ -50,7 +50,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
                 _result is null || isSilent
                     ? Task.FromResult(_result is not null)
                     : session.Client.ConfirmRepliesAsync();
-            session.LastPop = Backend.Pops.AckOrRequeueAsync(_popId, isTakenOver);
+            session.LastPop = Services.Pops.AckOrRequeueAsync(_popId, isTakenOver);
         }
 
         if (_result is { } result)
@@ -66,7 +66,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             return new CommandResult(CommandStatus.Ok, Reply: []);
         }
 
-        Call.RequireNoError(_failure?.Text);
+        CommandContext.RequireNoError(_failure?.Text);
         var timeout = new RespWriter(command.Protocol);
         timeout.NullArray();
         return new CommandResult(CommandStatus.Ok, timeout.Take());
@@ -75,7 +75,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     private async Task TryUntilEndAsync(ClientCommand command)
     {
         string[] keys = spec.IsMove ? command.Keys[..1] : [.. command.Keys.Distinct()];
-        var waiter = new Waiter(session.Id, keys, spec.Line);
+        var waiter = new Waiter(session.Id, keys, spec.WaitQueue);
         TimeSpan timeout = spec.Timeout == TimeSpan.Zero ? Timeout.InfiniteTimeSpan : spec.Timeout + TimerTolerance;
         using ITimer timer = Time.CreateTimer(
             _ => waiter.End(failure: null),
@@ -83,10 +83,10 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             timeout,
             Timeout.InfiniteTimeSpan
         );
-        Task earlierTurn = Backend.Waiters.AddAsync(waiter);
+        Task earlierRetry = Services.Waiters.AddAsync(waiter);
         try
         {
-            await earlierTurn.WaitAsync(MaxWaitForRival, Time).IgnoreFailure();
+            await earlierRetry.WaitAsync(MaxWaitForEarlierRetry, Time).IgnoreFailure();
             do
             {
                 waiter.BeginAttempt();
@@ -98,19 +98,19 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         }
         finally
         {
-            Backend.Waiters.Remove(waiter, hasFoundNothing: _result is null && _failure is null);
+            Services.Waiters.Remove(waiter, hasFoundNothing: _result is null && _failure is null);
         }
     }
 
     // Returns the command for the next attempt.
     private async Task<ClientCommand> AttemptAsync(ClientCommand command, Waiter waiter)
     {
-        string id = Backend.Pops.NewId(session.Settings.Database);
+        string id = Services.Pops.NewId(session.Settings.Database);
         PipelineOutcome outcome = await session.Pipelines.SendAsync([command with { AttemptId = id }]);
         _failure = outcome.Failure;
         if (outcome.Result is null)
         {
-            _popId = spec.HasReceipt && _failure!.IsUnknown ? id : null;
+            _popId = spec.NeedsAck && _failure!.IsUnknown ? id : null;
             return command;
         }
 
@@ -124,12 +124,12 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
 
         if (result.Status == CommandStatus.WouldBlock)
         {
-            byte[][] arguments = NothingFound.Read(reply);
+            byte[][] arguments = WouldBlockReply.Read(reply);
             return command with { Arguments = arguments is [] ? command.Arguments : arguments, HasWaited = true };
         }
 
         _result = result;
-        _popId = spec.HasReceipt && result.Status == CommandStatus.Ok ? id : null;
+        _popId = spec.NeedsAck && result.Status == CommandStatus.Ok ? id : null;
         return command;
     }
 
@@ -155,8 +155,8 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             return false;
         }
 
-        Backend.Waiters.Block(waiter);
-        Backend.Tracker.PollForWaiters();
+        Services.Waiters.Block(waiter);
+        Services.Tracker.PollForWaiters();
         Task wakeUp = _failure is null ? waiter.WakeUp : Task.Delay(ClusterCalls.RetryPause, Time);
         _isConnected = await session.Client.WaitAsync(wakeUp) && !session.Peer.Gone.IsCancellationRequested;
         session.ReceivedAt = Time.GetTimestamp(); // the wait is no latency

@@ -13,7 +13,7 @@ namespace Diststore.Server.Redis.Handlers;
 /// </summary>
 internal static class ClientCommands
 {
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
         new("client|info", 2, static (session, _, reply) => reply.Verbatim(Describe(session))),
         new("client|list", -2, List, Setup),
@@ -24,7 +24,9 @@ internal static class ClientCommands
     private static void List(Session session, byte[][] arguments, RespWriter reply)
     {
         string[] words = Array.ConvertAll(arguments, Errors.ToShortText);
-        IEnumerable<Session> sessions = session.Backend.Sessions.Values.Where(other => session.User.MaySee(other.User));
+        IEnumerable<Session> sessions = session.Services.Sessions.Values.Where(other =>
+            session.User.MaySee(other.User)
+        );
         sessions = words.ElementAtOrDefault(2)?.ToUpperInvariant() switch
         {
             null => sessions,
@@ -40,7 +42,8 @@ internal static class ClientCommands
     {
         SessionSettings settings = session.Settings;
         return $"id={session.Id} addr={session.Peer.Address} laddr={session.Peer.LocalAddress} name={settings.Name} "
-            + $"age={SecondsSince(session.ConnectedAt)} idle={SecondsSince(session.ReceivedAt)} flags={FlagOf(session)} "
+            + $"age={SecondsSince(session.ConnectedAt)} idle={SecondsSince(session.ReceivedAt)} "
+            + $"flags={FlagOf(session)} "
             + $"db={settings.Database} sub={Count(SubscriptionKind.Channel)} psub={Count(SubscriptionKind.Pattern)} "
             + $"ssub={Count(SubscriptionKind.ShardChannel)} multi={session.Multi?.Parts?.Count ?? -1} "
             + $"qbuf={session.WaitingBytes} qbuf-free=0 argv-mem=0 obl=0 oll=0 omem={session.Replies.Length} "
@@ -48,15 +51,15 @@ internal static class ClientCommands
             + $"resp={session.Replies.Protocol} lib-name={settings.LibraryName} lib-ver={settings.LibraryVersion}\n";
 
         int Count(SubscriptionKind kind) =>
-            session.Mailbox is { } mailbox ? session.Backend.Messages.CountNames(mailbox, kind) : 0;
+            session.Mailbox is { } mailbox ? session.Services.Messages.CountNames(mailbox, kind) : 0;
 
-        long SecondsSince(long timestamp) => (long)session.Backend.Cluster.Time.GetElapsedTime(timestamp).TotalSeconds;
+        long SecondsSince(long timestamp) => (long)session.Services.Cluster.Time.GetElapsedTime(timestamp).TotalSeconds;
     }
 
     private static char FlagOf(Session session) =>
         session switch
         {
-            _ when session.Backend.Waiters.IsBlocked(session.Id) => 'b',
+            _ when session.Services.Waiters.IsBlocked(session.Id) => 'b',
             { IsSubscribed: true } => 'P',
             { Multi: not null } => 'x',
             _ => 'N',
@@ -77,7 +80,7 @@ internal static class ClientCommands
         string[] words = Array.ConvertAll(arguments[2..], Errors.ToShortText);
         if (words is [string address])
         {
-            Call.Require(Kill(session, ["ADDR", address, "SKIPME", "no"]) > 0, "ERR No such client");
+            CommandContext.Require(Kill(session, ["ADDR", address, "SKIPME", "no"]) > 0, "ERR No such client");
             reply.Ok();
         }
         else
@@ -92,20 +95,22 @@ internal static class ClientCommands
         foreach (string[] pair in words.Chunk(2))
         {
             string filter = pair[0].ToUpperInvariant();
-            Call.RequireSyntax(pair.Length == 2 && filter is "ID" or "ADDR" or "LADDR" or "USER" or "TYPE" or "SKIPME");
+            CommandContext.RequireSyntax(
+                pair.Length == 2 && filter is "ID" or "ADDR" or "LADDR" or "USER" or "TYPE" or "SKIPME"
+            );
             filters[filter] = pair[1];
         }
 
         bool includesOwn = filters.Remove("SKIPME", out string? skips) && Ascii.EqualsIgnoreCase(skips, "no");
         Session[] killed =
         [
-            .. session.Backend.Sessions.Values.Where(other =>
+            .. session.Services.Sessions.Values.Where(other =>
                 (includesOwn || other != session) && filters.All(filter => Matches(other, filter.Key, filter.Value))
             ),
         ];
         foreach (Session other in killed)
         {
-            session.Backend.Sessions.TryRemove(other.Id, out _);
+            session.Services.Sessions.TryRemove(other.Id, out _);
             if (other == session)
             {
                 session.IsClosing = true; // the client still gets this reply
@@ -121,10 +126,10 @@ internal static class ClientCommands
 
     private static void Unblock(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.RequireSyntax(arguments.Length <= 4);
-        string reason = arguments.Length == 4 ? Call.Option(arguments[3]) : "TIMEOUT";
-        Call.Require(reason is "TIMEOUT" or "ERROR", "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        Call.Require(Numbers.TryParse(arguments[2], out long id), Errors.NoInteger);
-        reply.Integer(session.Backend.Waiters.TryUnblock(int.CreateSaturating(id), withError: reason == "ERROR"));
+        CommandContext.RequireSyntax(arguments.Length <= 4);
+        string reason = arguments.Length == 4 ? CommandContext.Option(arguments[3]) : "TIMEOUT";
+        CommandContext.Require(reason is "TIMEOUT" or "ERROR", "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        CommandContext.Require(Numbers.TryParse(arguments[2], out long id), Errors.NotAnInteger);
+        reply.Integer(session.Services.Waiters.TryUnblock(int.CreateSaturating(id), withError: reason == "ERROR"));
     }
 }

@@ -13,7 +13,7 @@ internal static class ConnectionCommands
     private const SessionFlags Authenticates = NoAuth | NoMulti | SessionFlags.Barrier;
     private const int MaxNameBytes = 256;
 
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
         new("hello", -1, Hello, Authenticates),
         new("auth", -2, Auth, Authenticates),
@@ -31,7 +31,7 @@ internal static class ConnectionCommands
         Setter("client|setinfo", 4, SetInfo),
     ];
 
-    private static SessionCommand Setter(
+    private static SessionCommandSpec Setter(
         string name,
         int arity,
         Func<SessionSettings, byte[][], SessionSettings> change
@@ -43,12 +43,12 @@ internal static class ConnectionCommands
 
     private static SessionSettings Select(SessionSettings settings, byte[][] arguments)
     {
-        Call.RequireNoError(Databases.Parse(arguments[1], out int database));
+        CommandContext.RequireNoError(Databases.Parse(arguments[1], out int database));
         return settings with { Database = database };
     }
 
     private static SessionSettings SetInfo(SessionSettings settings, byte[][] arguments) =>
-        Call.Option(arguments[2]) switch
+        CommandContext.Option(arguments[2]) switch
         {
             "LIB-NAME" => settings with { LibraryName = ReadName(arguments[3]) },
             "LIB-VER" => settings with { LibraryVersion = ReadName(arguments[3]) },
@@ -58,9 +58,10 @@ internal static class ConnectionCommands
     private static string ReadName(byte[] name)
     {
         bool isPrintable = !name.AsSpan().ContainsAnyExceptInRange((byte)'!', (byte)'~');
-        Call.Require(
+        CommandContext.Require(
             isPrintable && name.Length <= MaxNameBytes,
-            $"ERR Client names cannot contain spaces, newlines or special characters, or more than {MaxNameBytes} bytes."
+            "ERR Client names cannot contain spaces, newlines or special characters, "
+                + $"or more than {MaxNameBytes} bytes."
         );
         return Encoding.ASCII.GetString(name);
     }
@@ -68,12 +69,12 @@ internal static class ConnectionCommands
     // AUTH [user] token
     private static void Auth(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(
+        CommandContext.Require(
             arguments.Length > 2 || session.RequiresToken,
             "ERR AUTH <password> called without any password configured for the default user. "
                 + "Are you sure your configuration is correct?"
         );
-        Call.RequireSyntax(arguments.Length <= 3);
+        CommandContext.RequireSyntax(arguments.Length <= 3);
         LogIn(session, arguments.Length == 3 ? Errors.ToShortText(arguments[1]) : "default", arguments[^1]);
         reply.Ok();
     }
@@ -88,19 +89,19 @@ internal static class ConnectionCommands
     private static void Hello(Session session, byte[][] arguments, RespWriter reply)
     {
         long protocol = reply.Protocol;
-        Call.Require(
+        CommandContext.Require(
             arguments.Length == 1 || Numbers.TryParse(arguments[1], out protocol),
             "ERR Protocol version is not an integer or out of range"
         );
-        Call.Require(protocol is 2 or 3, "NOPROTO unsupported protocol version");
-        Call.Require(
+        CommandContext.Require(protocol is 2 or 3, "NOPROTO unsupported protocol version");
+        CommandContext.Require(
             protocol == 3 || session.Tracking?.RedirectSessionId != 0,
             "ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first"
         );
         string name = session.Settings.Name;
         for (int at = 2; at < arguments.Length; at += 2)
         {
-            switch (Call.Option(arguments[at]))
+            switch (CommandContext.Option(arguments[at]))
             {
                 case "AUTH" when at + 2 < arguments.Length:
                     LogIn(session, Errors.ToShortText(arguments[at + 1]), arguments[at + 2]);
@@ -116,7 +117,7 @@ internal static class ConnectionCommands
             }
         }
 
-        Call.Require(
+        CommandContext.Require(
             session.User.Rights > Rights.None,
             "NOAUTH HELLO must be called with the client already authenticated, "
                 + "otherwise the HELLO <proto> AUTH <user> <pass> option "
@@ -162,8 +163,8 @@ internal static class ConnectionCommands
             throw new CommandException(Errors.Arity("ping"));
         }
 
-        Call.Require(
-            !session.Backend.Cluster.Store.HasLostPrimary || session.IsSubscribed || session.Multi is not null,
+        CommandContext.Require(
+            !session.Services.Cluster.Store.HasLostPrimary || session.IsSubscribed || session.Multi is not null,
             Errors.LostPrimary
         );
         if (session.IsResp2Subscriber)
@@ -184,7 +185,7 @@ internal static class ConnectionCommands
 
     private static void SetReplyMode(Session session, byte[][] arguments, RespWriter reply)
     {
-        session.ReplyMode = Call.Option(arguments[2]) switch
+        session.ReplyMode = CommandContext.Option(arguments[2]) switch
         {
             "ON" => ReplyMode.On,
             "SKIP" when session.ReplyMode != ReplyMode.Off => ReplyMode.Skip,

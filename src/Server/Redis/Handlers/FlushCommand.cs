@@ -22,10 +22,10 @@ internal sealed partial class FlushCommand(Session session, int? database)
     // after this time without progress.
     private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
 
-    private readonly long _began = session.Backend.Cluster.Time.GetTimestamp();
+    private readonly long _began = session.Services.Cluster.Time.GetTimestamp();
     private bool _mayHaveDeleted;
 
-    private ClusterCalls Cluster => session.Backend.Cluster;
+    private ClusterCalls Cluster => session.Services.Cluster;
 
     private bool IsAbandoned =>
         session.Peer.Gone.IsCancellationRequested
@@ -35,8 +35,8 @@ internal sealed partial class FlushCommand(Session session, int? database)
     public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)
     {
         Check(arguments);
-        Call.Require(
-            session.Backend.FlushSlots.Wait(TimeSpan.Zero),
+        CommandContext.Require(
+            session.Services.FlushSlots.Wait(TimeSpan.Zero),
             Failure.NothingDone("too many flushes are in progress").Text
         );
         try
@@ -52,7 +52,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
         }
         finally
         {
-            session.Backend.FlushSlots.Release();
+            session.Services.FlushSlots.Release();
         }
     }
 
@@ -62,20 +62,21 @@ internal sealed partial class FlushCommand(Session session, int? database)
         // FLUSHDB to clear their cache, and would delete the keys of HTTP clients too. So a flush of database 0 needs
         // an admin's access token and Redis:AllowFlush.
         bool deletesDatabase0 = database is null or 0;
-        Call.Require(
+        CommandContext.Require(
             !deletesDatabase0 || session.User.Rights == Rights.Admin,
-            "NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin"
+            "NOPERM FLUSHALL, and FLUSHDB in database 0, need the access token of an admin"
         );
-        Call.Require(
-            !deletesDatabase0 || session.Backend.AllowsFlush,
+        CommandContext.Require(
+            !deletesDatabase0 || session.Services.AllowsFlush,
             "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
                 + "so they need Redis:AllowFlush=true; or use another database"
         );
 
         // ASYNC is accepted and ignored. In Redis, ASYNC only delays the release of the memory.
         bool isValid =
-            arguments.Length == 1 || (arguments.Length == 2 && Call.Option(arguments[1]) is "SYNC" or "ASYNC");
-        Call.RequireSyntax(isValid);
+            arguments.Length == 1
+            || (arguments.Length == 2 && CommandContext.Option(arguments[1]) is "SYNC" or "ASYNC");
+        CommandContext.RequireSyntax(isValid);
     }
 
     // Database 0 has no prefix, so its listing can have keys of other databases.
@@ -114,7 +115,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
             After: null,
             ListQuery.MaxLimit,
             IsStrong: true,
-            Snapshot: RandomIds.Create(session.Backend.Random)
+            Snapshot: RandomIds.Create(session.Services.Random)
         );
         long lastProgressAt = Cluster.Time.GetTimestamp();
         while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
@@ -130,7 +131,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
             {
                 query = query with { After = Databases.SkipOthers(database, page.Next) };
                 lastProgressAt = Cluster.Time.GetTimestamp();
-                await session.Backend.YieldAsync();
+                await session.Services.YieldAsync();
             }
             else if (_mayHaveDeleted && Cluster.Time.GetElapsedTime(lastProgressAt) < MaxStall)
             {

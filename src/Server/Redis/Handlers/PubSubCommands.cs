@@ -22,7 +22,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     private static readonly PubSubCommands Patterns = new("p", SubscriptionKind.Pattern);
     private static readonly PubSubCommands Sharded = new("s", SubscriptionKind.ShardChannel);
 
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
         new("subscribe", -2, Changes, Plain.SubscribeAsync),
         new("psubscribe", -2, Changes, Patterns.SubscribeAsync),
@@ -35,7 +35,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
         new("pubsub|channels", -2, Describes, Plain.ListAsync),
         new("pubsub|shardchannels", -2, Describes, Sharded.ListAsync),
         new("pubsub|numpat", 2, static (session, _, reply) =>
-            reply.Integer(session.Backend.Messages.SubscribedNames(SubscriptionKind.Pattern).Length)
+            reply.Integer(session.Services.Messages.SubscribedNames(SubscriptionKind.Pattern).Length)
         ),
     ];
 
@@ -44,21 +44,21 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     private async ValueTask SubscribeAsync(Session session, byte[][] arguments, RespWriter reply)
     {
         Check(session, arguments[1..], Command.MaxKeys);
-        Call.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
-        Failure? failure = await session.Backend.Messages.SubscribeAsync(
+        CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        Failure? failure = await session.Services.Messages.SubscribeAsync(
             session.OpenMailbox(),
             NamesIn(arguments),
             kind,
             confirm: (name, count) => Confirm(reply, "subscribe", name, count)
         );
-        Call.RequireNoError(failure?.Text);
+        CommandContext.RequireNoError(failure?.Text);
         session.IsSubscribed = true;
     }
 
     private void Unsubscribe(Session session, byte[][] arguments, RespWriter reply)
     {
         Mailbox mailbox = session.OpenMailbox();
-        MessageRouter messages = session.Backend.Messages;
+        MessageRouter messages = session.Services.Messages;
         List<Unsubscribed> removed = messages.Unsubscribe(mailbox, NamesIn(arguments), kind);
         session.IsSubscribed = Enum.GetValues<SubscriptionKind>().Any(other => messages.CountNames(mailbox, other) > 0);
 
@@ -75,11 +75,11 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     {
         byte[][] channels = arguments[2..];
         Check(session, channels, MaxCountedChannels);
-        PublishOutcome outcome = await session.Backend.Publisher.CountSubscribersAsync(
+        PublishOutcome outcome = await session.Services.Publisher.CountSubscribersAsync(
             channels,
             isSharded: this == Sharded
         );
-        Call.RequireNoError(outcome.Failure?.Text);
+        CommandContext.RequireNoError(outcome.Failure?.Text);
         reply.Array(2 * channels.Length);
         foreach ((byte[] channel, int count) in channels.Zip(outcome.Receivers!))
         {
@@ -90,15 +90,17 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
 
     private async ValueTask ListAsync(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(arguments.Length <= 3, Errors.UnknownSubcommand(arguments));
+        CommandContext.Require(arguments.Length <= 3, Errors.UnknownSubcommand(arguments));
         byte[] pattern = arguments.ElementAtOrDefault(2) ?? "*"u8.ToArray();
-        Call.RequireNoError(Glob.Check(pattern));
+        CommandContext.RequireNoError(Glob.Check(pattern));
 
         // Matching can be slow, so other connections run between the chunks.
         List<byte[]> channels = [];
-        foreach (string[] names in session.Backend.Messages.SubscribedNames(kind).Chunk(CommandQueue.MaxCommandsAtOnce))
+        foreach (
+            string[] names in session.Services.Messages.SubscribedNames(kind).Chunk(CommandQueue.MaxCommandsAtOnce)
+        )
         {
-            await session.Backend.YieldAsync();
+            await session.Services.YieldAsync();
             channels.AddRange(names.Select(Encoding.Latin1.GetBytes).Where(IsListed));
         }
 
@@ -112,16 +114,16 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
 
     private void Check(Session session, byte[][] names, int maxCount)
     {
-        Call.Require(names.Length <= maxCount, $"ERR a command may have at most {maxCount} channels");
+        CommandContext.Require(names.Length <= maxCount, $"ERR a command may have at most {maxCount} channels");
         Array.ForEach(names, name =>
-            Call.RequireNoError(Channels.CheckChannel(session.User.Prefix, name, isPattern: this == Patterns))
+            CommandContext.RequireNoError(Channels.CheckChannel(session.User.Prefix, name, isPattern: this == Patterns))
         );
     }
 
     // Confirms that one subscription has begun or ended, by a push of three elements.
     private void Confirm(RespWriter reply, string command, string? name, int subscriptions)
     {
-        reply.Push(head: "3\r\n"u8, tail: []);
+        reply.Push(header: "3\r\n"u8, tail: []);
         reply.Bulk(letter + command);
         reply.Latin1BulkOrNull(name);
         reply.Integer(subscriptions);

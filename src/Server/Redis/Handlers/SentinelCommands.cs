@@ -11,31 +11,32 @@ namespace Diststore.Server.Redis.Handlers;
 /// <summary>The subcommands of SENTINEL. They answer for any name of a master.</summary>
 internal static class SentinelCommands
 {
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
-        Row("get-master-addr-by-name", 3, WriteAddress),
-        Row("master", 3, WriteMaster),
-        Row("masters", 2, WriteMasters),
-        Row("sentinels", 3, WriteSentinels),
-        Row("replicas", 3, static (_, reply) => reply.Array(0)),
-        Row("slaves", 3, static (_, reply) => reply.Array(0)),
+        Spec("get-master-addr-by-name", 3, WriteAddress),
+        Spec("master", 3, WriteMaster),
+        Spec("masters", 2, WriteMasters),
+        Spec("sentinels", 3, WriteSentinels),
+        Spec("replicas", 3, static (_, reply) => reply.Array(0)),
+        Spec("slaves", 3, static (_, reply) => reply.Array(0)),
     ];
 
-    private static SessionCommand Row(string name, int arity, Action<Master, RespWriter> write) =>
+    private static SessionCommandSpec Spec(string name, int arity, Action<Master, RespWriter> write) =>
         new($"sentinel|{name}", arity, SessionFlags.Barrier | NoMulti, async (session, arguments, reply) =>
             write(await LocateAsync(session, arguments), reply)
         );
 
     private static async Task<Master> LocateAsync(Session session, byte[][] arguments)
     {
-        PrimaryAnnouncer announcer = session.Backend.Announcer;
+        PrimaryAnnouncer announcer = session.Services.Announcer;
         if (!announcer.Locate().HasView)
         {
-            await session.Backend.Cluster.GetManyAsync([PrimaryAnnouncer.DefaultName], isStrong: true); // any read elects
+            // Any read starts an election.
+            await session.Services.Cluster.GetManyAsync([PrimaryAnnouncer.DefaultName], isStrong: true);
         }
 
         RedisLocations locations = announcer.Locate();
-        Call.Require(locations.HasView, Failure.NothingDone(ClusterCalls.NoAnswer).Text);
+        CommandContext.Require(locations.HasView, Failure.NothingDone(ClusterCalls.NoAnswer).Text);
         string name = arguments.Length == 3 ? Errors.ToShortText(arguments[2]) : PrimaryAnnouncer.DefaultName;
         session.Group.AddMasterName(name);
         Uri address = announcer.MasterOf(locations) ?? new Uri($"redis://{session.Peer.LocalAddress}");

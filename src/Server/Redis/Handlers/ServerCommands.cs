@@ -14,7 +14,7 @@ internal static class ServerCommands
     private const SessionFlags Waits = SessionFlags.Barrier | NoMulti;
     private const int DefaultSlowCommands = 10;
 
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
         new("info", -1, Setup, static (session, arguments, reply) =>
             new ServerInfo(session).InfoAsync(arguments, reply)
@@ -30,12 +30,12 @@ internal static class ServerCommands
         ),
         new("wait", 3, Waits, WaitAsync),
         new("waitaof", 4, Waits, WaitAsync),
-        new("time", 1, static (session, _, reply) => reply.Time(session.Backend.Cluster.Time.GetUtcNow())),
+        new("time", 1, static (session, _, reply) => reply.Time(session.Services.Cluster.Time.GetUtcNow())),
         new("role", 1, static (_, _, reply) => reply.Raw("*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"u8)), // it has no replicas
         new("function|flush", -2, static (_, _, reply) => reply.Ok()), // there are no functions to delete
         new("slowlog|get", -2, GetSlowLog),
         new("slowlog|len", 2, static (session, _, reply) =>
-            reply.Integer(session.Backend.SlowLog.EntriesFor(session.User).Length)
+            reply.Integer(session.Services.SlowLog.EntriesFor(session.User).Length)
         ),
         new("slowlog|reset", 2, ResetSlowLog, Admin | NoMulti),
         new("command", -1, DescribeCommands),
@@ -47,20 +47,20 @@ internal static class ServerCommands
         Refused("shutdown", "ERR clients cannot stop this process; send it SIGTERM", NoMulti),
     ];
 
-    private static IReadOnlyList<CommandRow> All => SessionCommands.Table.All;
+    private static IReadOnlyList<CommandSpec> All => SessionCommands.Table.All;
 
-    private static SessionCommand Refused(string name, string error, SessionFlags flags) =>
+    private static SessionCommandSpec Refused(string name, string error, SessionFlags flags) =>
         new(name, -1, flags, (_, _, _) => throw new CommandException(error));
 
     // Each in-sync master has all acknowledged writes on its disk, so there is nothing to wait for. The primary counts
     // these masters, because this process learns a second later that the secondary is gone.
     private static async ValueTask WaitAsync(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(
+        CommandContext.Require(
             arguments.Skip(1).All(static argument => Numbers.TryParse(argument, out long number) && number >= 0),
-            Errors.NoInteger
+            Errors.NotAnInteger
         );
-        ListResult page = await session.Backend.Cluster.ListAsync(ListQuery.OfTotals);
+        ListResult page = await session.Services.Cluster.ListAsync(ListQuery.OfTotals);
         KeyTotals totals = page.Totals ?? throw Failure.NothingDone(page.Detail).ToException();
 
         // WAITAOF counts the primary too.
@@ -76,8 +76,8 @@ internal static class ServerCommands
     private static void GetSlowLog(Session session, byte[][] arguments, RespWriter reply)
     {
         long count = DefaultSlowCommands;
-        Call.Require(arguments.Length == 2 || Numbers.TryParse(arguments[2], out count), Errors.NoInteger);
-        byte[][] entries = session.Backend.SlowLog.EntriesFor(session.User);
+        CommandContext.Require(arguments.Length == 2 || Numbers.TryParse(arguments[2], out count), Errors.NotAnInteger);
+        byte[][] entries = session.Services.SlowLog.EntriesFor(session.User);
         int length = count < 0 ? entries.Length : (int)Math.Min(count, entries.Length);
         reply.Array(length);
         Array.ForEach(entries[..length], entry => reply.Raw(entry));
@@ -85,53 +85,53 @@ internal static class ServerCommands
 
     private static void ResetSlowLog(Session session, byte[][] arguments, RespWriter reply)
     {
-        session.Backend.SlowLog.Clear();
+        session.Services.SlowLog.Clear();
         reply.Ok();
     }
 
     private static void ListCommands(Session session, byte[][] arguments, RespWriter reply)
     {
         reply.Array(All.Count);
-        foreach (CommandRow row in All)
+        foreach (CommandSpec spec in All)
         {
-            reply.Bulk(row.Name);
+            reply.Bulk(spec.Name);
         }
     }
 
     // COMMAND [INFO [name ...]]
     private static void DescribeCommands(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(arguments.Length <= 2 + All.Count, Errors.Arity("command|info"));
-        CommandRow?[] rows =
+        CommandContext.Require(arguments.Length <= 2 + All.Count, Errors.Arity("command|info"));
+        CommandSpec?[] specs =
             arguments.Length <= 2
                 ? [.. All]
                 : [.. arguments.Skip(2).Select(static name => SessionCommands.Table.Find(name))];
-        reply.Array(rows.Length);
-        Array.ForEach(rows, row => Describe(row, reply));
+        reply.Array(specs.Length);
+        Array.ForEach(specs, spec => Describe(spec, reply));
     }
 
     // A description has the name, the arity, one flag, the positions of the first and the last key, and their step.
-    private static void Describe(CommandRow? row, RespWriter reply)
+    private static void Describe(CommandSpec? spec, RespWriter reply)
     {
-        if (row is null)
+        if (spec is null)
         {
             reply.Null();
             return;
         }
 
         reply.Array(6);
-        reply.Bulk(row.Name);
-        reply.Integer(row.Arity);
+        reply.Bulk(spec.Name);
+        reply.Integer(spec.Arity);
         reply.Array(1);
         reply.Status(
-            row switch
+            spec switch
             {
                 { MayWrite: true } => "write",
-                SessionCommand => "fast",
+                SessionCommandSpec => "fast",
                 _ => "readonly",
             }
         );
-        if (row is not CommandInfo { Keys: { Count: not 0 } keys })
+        if (spec is not DataCommandSpec { Keys: { Count: not 0 } keys })
         {
             reply.Raw(":0\r\n:0\r\n:0\r\n"u8);
             return;

@@ -35,18 +35,18 @@ internal sealed class ServerInfo(Session session)
         "Keyspace",
     ];
 
-    private readonly ClusterCalls _cluster = session.Backend.Cluster;
+    private readonly ClusterCalls _cluster = session.Services.Cluster;
     private KeyTotals? _totals; // null without an answer of the primary
 
     // StackExchange.Redis requires this of a Sentinel, and begins only those connections with SENTINEL.
-    private string Mode => SentinelCommands.Rows.Contains(session.FirstCommand) ? "sentinel" : "standalone";
+    private string Mode => SentinelCommands.Specs.Contains(session.FirstCommand) ? "sentinel" : "standalone";
 
     private TimeSpan Uptime => _cluster.Time.GetUtcNow() - ProcessStart;
 
-    // The policy is that of the selected database, so job queues warn if their database is a cache. "lrm" is Redis'
-    // name for "least recently modified". Database 0 is never a cache.
+    // The policy is that of the selected database, so job queues warn if their database is evictable. "lrm" is Redis'
+    // name for "least recently modified". Database 0 is never evictable.
     private string? Policy =>
-        _totals?.CacheGroups.Contains(session.Settings.Database) switch
+        _totals?.EvictableDatabases.Contains(session.Settings.Database) switch
         {
             true => "allkeys-lrm",
             null when session.Settings.Database > 0 => null,
@@ -75,7 +75,7 @@ internal sealed class ServerInfo(Session session)
 
     private static IEnumerable<string> SectionsOf(byte[][] arguments)
     {
-        string[] requested = [.. arguments.Skip(1).Select(Call.Option)];
+        string[] requested = [.. arguments.Skip(1).Select(CommandContext.Option)];
         bool wantsAll =
             requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
         return Sections.Where(section => wantsAll || requested.Contains(section, StringComparer.OrdinalIgnoreCase));
@@ -116,9 +116,9 @@ internal sealed class ServerInfo(Session session)
             ],
             "Clients" =>
             [
-                $"connected_clients:{session.Backend.Sessions.Count}",
-                $"maxclients:{session.Backend.MaxConnections}",
-                $"blocked_clients:{session.Backend.Waiters.Count}",
+                $"connected_clients:{session.Services.Sessions.Count}",
+                $"maxclients:{session.Services.MaxConnections}",
+                $"blocked_clients:{session.Services.Waiters.Count}",
             ],
             "Memory" =>
             [
@@ -131,8 +131,8 @@ internal sealed class ServerInfo(Session session)
             "Persistence" => [_cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"],
             "Stats" =>
             [
-                $"total_connections_received:{session.Backend.LastSessionId}",
-                $"total_commands_processed:{session.Backend.CountCommands?.Invoke()}",
+                $"total_connections_received:{session.Services.LastSessionId}",
+                $"total_commands_processed:{session.Services.CountCommands?.Invoke()}",
                 $"evicted_keys:{_totals?.EvictedKeys}",
             ],
             "Replication" => ["role:master", "connected_slaves:0"],
@@ -145,7 +145,7 @@ internal sealed class ServerInfo(Session session)
                 ),
         };
 
-    // The counts are those of whole databases, so the client's token must allow all keys of the database.
+    // The counts are those of whole databases, so the client's access token must allow all keys of the database.
     private bool MayCount(int number) => new KeyScope(number, session.User.Prefix).HasWholeDatabase;
 
     // These settings of Redis only describe how Diststore behaves.
@@ -154,10 +154,10 @@ internal sealed class ServerInfo(Session session)
         (string Name, object? Value)[] settings =
         [
             ("databases", Databases.Count),
-            ("maxclients", session.Backend.MaxConnections),
+            ("maxclients", session.Services.MaxConnections),
             ("maxmemory", _totals?.MaxBytes),
             ("maxmemory-policy", Policy),
-            ("proto-max-bulk-len", session.Backend.MaxValueBytes),
+            ("proto-max-bulk-len", session.Services.MaxValueBytes),
             ("slowlog-log-slower-than", SlowLog.MinTime.TotalMicroseconds),
             ("slowlog-max-len", SlowLog.MaxEntries),
             ("timeout", 0),

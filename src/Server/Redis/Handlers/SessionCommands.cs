@@ -9,30 +9,30 @@ namespace Diststore.Server.Redis.Handlers;
 internal static class SessionCommands
 {
     /// <summary>The dispatcher runs the transaction. This handler only answers after a WATCH that has failed.</summary>
-    public static SessionCommand Exec { get; } =
+    public static SessionCommandSpec Exec { get; } =
         new("exec", 1, static (_, _, reply) => reply.NullArray(), ControlsMulti);
 
     public static CommandTable Table { get; } =
         new([
             .. DataCommands.Table.All,
             Exec,
-            .. TransactionCommands.Rows,
-            .. ConnectionCommands.Rows,
-            .. ClientCommands.Rows,
-            .. ServerCommands.Rows,
-            .. PubSubCommands.Rows,
-            .. TrackingCommands.Rows,
-            .. SentinelCommands.Rows,
+            .. TransactionCommands.Specs,
+            .. ConnectionCommands.Specs,
+            .. ClientCommands.Specs,
+            .. ServerCommands.Specs,
+            .. PubSubCommands.Specs,
+            .. TrackingCommands.Specs,
+            .. SentinelCommands.Specs,
         ]);
 
     /// <summary>
     /// Returns whether a command has all these flags. Of the data commands, only two concern the session.
     /// </summary>
-    public static bool Has(this CommandRow? row, SessionFlags flags)
+    public static bool Has(this CommandSpec? spec, SessionFlags flags)
     {
-        SessionFlags own = row switch
+        SessionFlags own = spec switch
         {
-            SessionCommand command => command.Flags,
+            SessionCommandSpec command => command.Flags,
             { Name: "watch" } => SessionFlags.Barrier | ControlsMulti,
             { Name: "script|load" } => Setup,
             _ => None,

@@ -14,7 +14,7 @@ internal static class TrackingCommands
 {
     private const int MaxPrefixes = 64;
 
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
         new("client|tracking", -3, Setup | NoMulti, TrackAsync),
         new("client|caching", 3, SetCaching),
@@ -26,7 +26,7 @@ internal static class TrackingCommands
     // In Redis, it selects whether the next read is tracked. Here all reads are, so the client gets more invalidations.
     private static void SetCaching(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(
+        CommandContext.Require(
             session.Tracking is not null,
             "ERR CLIENT CACHING can be called only when the client is in tracking mode"
         );
@@ -37,8 +37,8 @@ internal static class TrackingCommands
     private static async ValueTask TrackAsync(Session session, byte[][] arguments, RespWriter reply)
     {
         TrackingOptions options = ReadOptions(arguments);
-        string mode = Call.Option(arguments[2]);
-        Call.RequireSyntax(mode is "ON" or "OFF");
+        string mode = CommandContext.Option(arguments[2]);
+        CommandContext.RequireSyntax(mode is "ON" or "OFF");
         if (mode == "OFF")
         {
             session.StopTracking();
@@ -47,13 +47,13 @@ internal static class TrackingCommands
         }
 
         Check(session, options);
-        Call.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
 
         // BCAST without a prefix tracks all keys.
         string[] prefixes = options is { IsBroadcast: true, Prefixes: [] } ? [""] : [.. options.Prefixes];
         Tracking tracking = session.Tracking ?? new Tracking(session.OpenMailbox(), options.IsBroadcast);
-        Failure? failure = await session.Backend.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect);
-        Call.RequireNoError(failure?.Text);
+        Failure? failure = await session.Services.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect);
+        CommandContext.RequireNoError(failure?.Text);
         session.Tracking = tracking;
         reply.Ok();
     }
@@ -67,7 +67,7 @@ internal static class TrackingCommands
         for (int i = 3; i < arguments.Length; i++)
         {
             bool hasValue = i + 1 < arguments.Length;
-            switch (Call.Option(arguments[i]))
+            switch (CommandContext.Option(arguments[i]))
             {
                 case "REDIRECT" when hasValue && Numbers.TryParse(arguments[i + 1], out redirect):
                     i++;
@@ -92,27 +92,31 @@ internal static class TrackingCommands
     private static void Check(Session session, TrackingOptions options)
     {
         List<string> prefixes = options.Prefixes;
-        Call.Require(prefixes is [] || options.IsBroadcast, "ERR PREFIX option requires BCAST mode to be enabled");
-        Call.Require(
+        CommandContext.Require(
+            prefixes is [] || options.IsBroadcast,
+            "ERR PREFIX option requires BCAST mode to be enabled"
+        );
+        CommandContext.Require(
             prefixes.Count <= MaxPrefixes && prefixes.TrueForAll(static prefix => prefix.Length <= KeyRules.MaxBytes),
             $"ERR at most {MaxPrefixes} prefixes of at most {KeyRules.MaxBytes} bytes are allowed"
         );
-        Call.Require(
+        CommandContext.Require(
             options.Redirect != 0 || session.Replies.Protocol == 3,
             "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT"
         );
 
-        // Both tokens must have the same prefix. Otherwise the target would see keys that its token does not allow.
-        Mailbox? target = session.Backend.Messages.FindSubscriber(
+        // Both access tokens must have the same prefix. Otherwise the target would see keys that its token does not
+        // allow.
+        Mailbox? target = session.Services.Messages.FindSubscriber(
             KeyTracker.Channel,
             int.CreateSaturating(options.Redirect)
         );
-        Call.Require(
+        CommandContext.Require(
             options.Redirect == 0 || target?.AllowedPrefix == session.User.Prefix,
             "ERR The client ID you want redirect to does not exist in this process, "
                 + $"or has not subscribed to {KeyTracker.Channel}"
         );
-        Call.Require(
+        CommandContext.Require(
             session.Tracking is null || session.Tracking.IsBroadcast == options.IsBroadcast,
             "ERR You can't switch BCAST mode on/off before disabling tracking for this client"
         );

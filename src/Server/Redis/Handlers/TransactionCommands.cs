@@ -10,7 +10,7 @@ namespace Diststore.Server.Redis.Handlers;
 /// <summary>MULTI, WATCH and their relatives. Nothing of a transaction happens before EXEC.</summary>
 internal static class TransactionCommands
 {
-    public static readonly SessionCommand[] Rows =
+    public static readonly SessionCommandSpec[] Specs =
     [
         new("multi", 1, Begin, ControlsMulti),
         new("discard", 1, Discard, ControlsMulti),
@@ -19,8 +19,8 @@ internal static class TransactionCommands
 
     public static async Task<CommandResult> WatchAsync(Session session, ClientCommand watch)
     {
-        Call.Require(session.Multi is null, "ERR WATCH inside MULTI is not allowed");
-        Call.Require(session.Client.TryHold(watch.SizeBytes), Failure.NoMemory.Text);
+        CommandContext.Require(session.Multi is null, "ERR WATCH inside MULTI is not allowed");
+        CommandContext.Require(session.Client.TryHold(watch.SizeBytes), Failure.NoMemory.Text);
         PipelineResult result = await session.Pipelines.SendAloneAsync(watch);
         Array.ForEach(result.Versions, session.Watch);
         return result.Results[0];
@@ -29,22 +29,21 @@ internal static class TransactionCommands
     /// <summary>Throws if a command may not join the open transaction.</summary>
     public static void CheckPart(Session session, QueuedCommand part)
     {
-        Call.Require(!part.Row.Has(NoMulti), "ERR Command not allowed inside a transaction");
-        Call.Require(
+        CommandContext.Require(!part.Spec.Has(NoMulti), "ERR Command not allowed inside a transaction");
+        CommandContext.Require(
             session.Multi!.SizeBytes + part.SizeBytes <= Command.MaxBytes,
             "ERR a transaction may have at most 4 MiB"
         );
-        Call.Require(
+        CommandContext.Require(
             session.Multi.Parts is null || session.Client.TryHold(part.Keys.Sum(Entry.SizeOfKey)),
             Failure.NoMemory.Text
         );
     }
 
-    /// <summary>Adds a command to the open transaction.</summary>
     public static void Queue(Session session, QueuedCommand part)
     {
         session.Multi!.Add(part);
-        if (part.Row!.Name == "select" && Databases.Parse(part.Arguments[1], out int database) is null)
+        if (part.Spec!.Name == "select" && Databases.Parse(part.Arguments[1], out int database) is null)
         {
             session.Multi.Database = database;
         }
@@ -73,14 +72,14 @@ internal static class TransactionCommands
 
     private static void Begin(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(session.Multi is null, "ERR MULTI calls can not be nested");
+        CommandContext.Require(session.Multi is null, "ERR MULTI calls can not be nested");
         session.Multi = new Multi { Database = session.Settings.Database };
         reply.Ok();
     }
 
     private static void Discard(Session session, byte[][] arguments, RespWriter reply)
     {
-        Call.Require(session.Multi is not null, "ERR DISCARD without MULTI");
+        CommandContext.Require(session.Multi is not null, "ERR DISCARD without MULTI");
         session.EndMulti();
         reply.Ok();
     }

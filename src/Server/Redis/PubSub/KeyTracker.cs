@@ -182,7 +182,7 @@ internal sealed partial class KeyTracker(
         // The node may reply with data as old as the request's MaxAge, and may delay its reply by the request's Wait.
         // The sum of both must stay well below MaxInvalidationAge, at which clients drop all keys.
         var request = new GatewayInvalidationRequest(
-            History: default,
+            Timeline: default,
             Since: null,
             Wait: MaxInvalidationAge / 4,
             MaxAge: MaxInvalidationAge / 3,
@@ -199,7 +199,7 @@ internal sealed partial class KeyTracker(
             {
                 request = request with
                 {
-                    History = page.History,
+                    Timeline = page.Timeline,
                     Since = page.Through,
                     LastInvalidation = reply.LastInvalidation,
                 };

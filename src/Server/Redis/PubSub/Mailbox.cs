@@ -4,16 +4,16 @@ using Diststore.Server.Redis.Cluster;
 namespace Diststore.Server.Redis.PubSub;
 
 /// <summary>A message or an invalidation, encoded once for all its receivers.</summary>
-/// <param name="Head">
-/// The number of elements, followed by all elements but the last. The head lacks the leading type marker, which depends
-/// on the receiver's protocol.
+/// <param name="Header">
+/// The number of elements, followed by all elements but the last. The header lacks the leading type marker, which
+/// depends on the receiver's protocol.
 /// </param>
 /// <param name="Tail">The last element: the payload or the keys. Several pushes can share one tail.</param>
 /// <param name="Position">
 /// The total size of all pushes that this process has created, including this one, in bytes. The difference to the
 /// position of the newest push tells how far a client lags behind.
 /// </param>
-internal sealed record Push(byte[] Head, byte[] Tail, long Position);
+internal sealed record Push(byte[] Header, byte[] Tail, long Position);
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
 /// <param name="id">The id of the connection's session.</param>
@@ -92,10 +92,10 @@ internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, A
         {
             while (hasMemory && replies.Length < maxBytes && _pushes.TryPeek(out Push? push))
             {
-                hasMemory = tryHold(push.Head.Length + push.Tail.Length);
+                hasMemory = tryHold(push.Header.Length + push.Tail.Length);
                 if (hasMemory)
                 {
-                    replies.Push(push.Head, push.Tail);
+                    replies.Push(push.Header, push.Tail);
                     _pushes.Dequeue();
                 }
             }

@@ -24,9 +24,9 @@ internal readonly record struct Unsubscribed(string? Name, int Remaining);
 
 /// <summary>
 /// Delivers messages to the subscribers of this process. While there are
-/// subscribers, the router keeps a link to the primary, and gets the messages of all channels through that link. If the
-/// link is lost, the router disconnects the subscribers. That tells them that they may have missed messages.
-/// Thread-safe.
+/// subscribers, the router keeps a broker session at the primary, and gets the messages of all channels through it. If
+/// the broker session is lost, the router disconnects the subscribers. That tells them that they may have missed
+/// messages. Thread-safe.
 /// </summary>
 internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages pushes)
 {
@@ -36,17 +36,17 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     // The time that matching the messages of one poll against the patterns may take. See LimitMatchingTime.
     private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
-    // The time for which a link stays open without subscribers. This time exceeds ClusterCalls.MaxWait, so a link
+    // The time for which a broker session stays open without subscribers. This time exceeds ClusterCalls.MaxWait, so it
     // cannot end while the SUBSCRIBE that has opened it still waits.
-    private static readonly TimeSpan UnusedLinkLifetime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan UnusedBrokerSessionLifetime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new(); // guards the next five fields
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
     private readonly Listeners<Mailbox> _shardChannels = new(maxBytes: 16 << 20);
     private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // low: each message tries every pattern
-    private Task<bool>? _link; // completes with true when the link is open; null without a link
+    private Task<bool>? _brokerSession; // completes with true when it is open; null if there is none
     private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
-    private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the link's loop
+    private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the poll loop
 
     /// <summary>
     /// Adds channels or patterns. Calls <paramref name="confirm"/> with each name and the client's new number of
@@ -59,7 +59,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         Action<string, int> confirm
     )
     {
-        if (!NeedLink(names))
+        if (!NeedBrokerSession(names))
         {
             lock (_lock)
             {
@@ -70,19 +70,19 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         long began = cluster.Time.GetTimestamp();
         while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait)
         {
-            Task<bool> link;
+            Task<bool> brokerSession;
             lock (_lock)
             {
                 _lastSubscribeAt = cluster.Time.GetTimestamp();
-                _link ??= OpenLink();
-                link = _link;
+                _brokerSession ??= OpenBrokerSession();
+                brokerSession = _brokerSession;
             }
 
-            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(link), late: false, began);
+            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(brokerSession), late: false, began);
             lock (_lock)
             {
-                // The link may have ended during the wait. Subscribers of an ended link would get no messages.
-                if (isOpen && link == _link)
+                // The broker session may have ended during the wait. Subscribers of an ended one would get no messages.
+                if (isOpen && brokerSession == _brokerSession)
                 {
                     return Subscribe(mailbox, names, kind, confirm);
                 }
@@ -167,11 +167,13 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     public void SendEvent(string channel, string text, Func<Mailbox, bool> isReceiver) =>
         Deliver(new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)), isReceiver);
 
-    private static bool NeedLink(IEnumerable<string> names) => !names.All(Channels.IsEvent);
+    private static bool NeedBrokerSession(IEnumerable<string> names) => !names.All(Channels.IsEvent);
 
     // Called under the lock.
-    private bool UsesLink(Mailbox mailbox) =>
-        NeedLink(_channels.NamesOf(mailbox).Concat(_shardChannels.NamesOf(mailbox)).Concat(_patterns.NamesOf(mailbox)));
+    private bool UsesBrokerSession(Mailbox mailbox) =>
+        NeedBrokerSession(
+            _channels.NamesOf(mailbox).Concat(_shardChannels.NamesOf(mailbox)).Concat(_patterns.NamesOf(mailbox))
+        );
 
     private Listeners<Mailbox> ListenersOf(SubscriptionKind kind) =>
         kind switch
@@ -203,21 +205,21 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             ? _shardChannels.NamesOf(mailbox).Count
             : _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
-    private Task<bool> OpenLink()
+    private Task<bool> OpenBrokerSession()
     {
         var opened = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
-        ClusterCalls.RunInBackground(() => RunLinkAsync(opened));
+        ClusterCalls.RunInBackground(() => RunBrokerSessionAsync(opened));
         return opened.Task;
     }
 
-    // Opens a link at the primary, and polls for messages until the link is lost or no longer used.
-    private async Task RunLinkAsync(TaskCompletionSource<bool> opened)
+    // Opens a broker session at the primary, and polls for messages until it is lost or no longer used.
+    private async Task RunBrokerSessionAsync(TaskCompletionSource<bool> opened)
     {
         string reason = ClusterCalls.NoAnswer;
         try
         {
             MessageReply reply = await cluster.ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
-            var poll = new MessageRequest(MessageRequestKind.Poll, reply.Link);
+            var poll = new MessageRequest(MessageRequestKind.Poll, reply.BrokerSession);
             while (reply.Outcome == MessageOutcome.Done)
             {
                 opened.TrySetResult(true);
@@ -231,9 +233,9 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 }
 
                 bool isStopping = cluster.Stopping.IsCancellationRequested;
-                // Ends the link if the process stops, or if the link is unused. The reason names only the stop, because
-                // TryEndLink logs a reason only if there are subscribers.
-                if (TryEndLink(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
+                // Ends the broker session if the process stops, or if it is unused. The reason names only the stop,
+                // because TryEndBrokerSession logs a reason only if there are subscribers.
+                if (TryEndBrokerSession(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
                 {
                     await cluster.ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
                     return;
@@ -252,27 +254,27 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             reason = exception.ToString();
         }
 
-        TryEndLink(opened.Task, onlyIfUnused: false, reason);
+        TryEndBrokerSession(opened.Task, onlyIfUnused: false, reason);
         opened.TrySetResult(false);
     }
 
-    // Ends a link and disconnects its subscribers. Returns false if the link stays because it is in use.
-    private bool TryEndLink(Task<bool> link, bool onlyIfUnused, string reason)
+    // Ends a broker session and disconnects its subscribers. Returns false if it stays because it is in use.
+    private bool TryEndBrokerSession(Task<bool> brokerSession, bool onlyIfUnused, string reason)
     {
         Mailbox[] subscribers;
         lock (_lock)
         {
-            if (onlyIfUnused && IsLinkInUse())
+            if (onlyIfUnused && IsBrokerSessionInUse())
             {
                 return false;
             }
 
-            if (link != _link)
+            if (brokerSession != _brokerSession)
             {
-                return true; // this link has already ended, and the subscribers belong to a newer link
+                return true; // this broker session has already ended, and the subscribers belong to a newer one
             }
 
-            subscribers = [.. _channels.All.Union(_shardChannels.All).Union(_patterns.All).Where(UsesLink)];
+            subscribers = [.. _channels.All.Union(_shardChannels.All).Union(_patterns.All).Where(UsesBrokerSession)];
             foreach (Mailbox subscriber in subscribers)
             {
                 _channels.RemoveAll(subscriber);
@@ -280,7 +282,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 _patterns.RemoveAll(subscriber);
             }
 
-            _link = null;
+            _brokerSession = null;
         }
 
         if (subscribers.Length > 0 && !cluster.Stopping.IsCancellationRequested)
@@ -299,14 +301,15 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     }
 
     // Called under the lock.
-    private bool IsLinkInUse()
+    private bool IsBrokerSessionInUse()
     {
-        bool hasSubscribers = NeedLink(_channels.Names.Concat(_shardChannels.Names).Concat(_patterns.Names));
-        return hasSubscribers || cluster.Time.GetElapsedTime(_lastSubscribeAt) < UnusedLinkLifetime;
+        bool hasSubscribers = NeedBrokerSession(_channels.Names.Concat(_shardChannels.Names).Concat(_patterns.Names));
+        return hasSubscribers || cluster.Time.GetElapsedTime(_lastSubscribeAt) < UnusedBrokerSessionLifetime;
     }
 
     // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the polls would fall
-    // behind, the primary would end the link, and all subscribers would be disconnected. Called under the lock.
+    // behind, the primary would end the broker session, and all subscribers would be disconnected. Called under the
+    // lock.
     private void LimitMatchingTime()
     {
         if (

@@ -19,14 +19,14 @@ internal sealed class Publisher(ClusterCalls cluster, Guid publisherId)
     private readonly SemaphoreSlim _countingLock = new(1); // admits one call of CountSubscribersAsync at a time
 
     // The number of publish requests whose outcome was unknown. Each publish request carries this count as
-    // MessageRequest.Number. The primary's MessageHub refuses a lower count than it has seen, so a delayed request
+    // MessageRequest.Number. The primary's PubSubBroker refuses a lower count than it has seen, so a delayed request
     // cannot be published after newer requests. Interlocked.
     private long _unknownOutcomes;
 
     // The value of _unknownOutcomes in the last empty request that a primary has accepted. If the two fields are equal,
-    // all unknown outcomes are "settled": no delayed request can still be published. Only then does PublishAsync send
+    // all unknown outcomes are fenced: no delayed request can still be published. Only then does PublishAsync send
     // messages. Interlocked.
-    private long _settledOutcomes;
+    private long _fencedOutcomes;
 
     /// <summary>
     /// Returns the number of subscribers of each channel, or the error. Only one call runs at a time, so that clients
@@ -64,18 +64,18 @@ internal sealed class Publisher(ClusterCalls cluster, Guid publisherId)
             // After an unknown outcome, empty requests are sent until a primary answers one. Otherwise every message
             // until the failover would have an unknown outcome too.
             long unknownCount = Interlocked.Read(ref _unknownOutcomes);
-            bool isSettled = unknownCount <= Interlocked.Read(ref _settledOutcomes);
-            Message[] toSend = isSettled ? messages : [];
+            bool isFenced = unknownCount <= Interlocked.Read(ref _fencedOutcomes);
+            Message[] toSend = isFenced ? messages : [];
             var request = new MessageRequest(MessageRequestKind.Publish, publisherId, unknownCount, toSend);
             MessageReply reply = await cluster.ExchangeAsync(request, began);
             switch (reply.Outcome)
             {
-                case MessageOutcome.Done when isSettled:
+                case MessageOutcome.Done when isFenced:
                     return new PublishOutcome(reply.Receivers, Failure: null);
                 case MessageOutcome.Done: // the request was empty, so the next round sends the messages
-                    Interlocked.Exchange(ref _settledOutcomes, unknownCount);
+                    Interlocked.Exchange(ref _fencedOutcomes, unknownCount);
                     break;
-                case MessageOutcome.Unknown when isSettled:
+                case MessageOutcome.Unknown when isFenced:
                     Interlocked.Increment(ref _unknownOutcomes);
                     string text = $"UNKNOWN the message may have been published: {ClusterCalls.NoAnswer}";
                     return PublishOutcome.Failed(new Failure(text));

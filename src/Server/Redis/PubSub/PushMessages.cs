@@ -48,17 +48,17 @@ internal sealed class PushMessages
     /// <param name="words">The elements in front of the tail, such as "message" and the channel.</param>
     public Push Create(byte[] tail, bool isTailCounted, params ReadOnlySpan<string> words)
     {
-        // The head begins with the number of elements, without a type marker in front. The marker differs between RESP2
-        // and RESP3, so RespWriter.Push adds the marker for each receiver.
+        // The header begins with the number of elements, without a type marker in front. The marker differs between
+        // RESP2 and RESP3, so RespWriter.Push adds the marker for each receiver.
         int elementCount = words.Length + 1; // the words and the tail
-        var head = new RespWriter();
-        head.Raw(Encoding.ASCII.GetBytes($"{elementCount}\r\n"));
+        var header = new RespWriter();
+        header.Raw(Encoding.ASCII.GetBytes($"{elementCount}\r\n"));
         foreach (string word in words)
         {
-            head.Latin1BulkOrNull(word);
+            header.Latin1BulkOrNull(word);
         }
 
-        long bytes = OverheadBytes + head.Length + (isTailCounted ? 0 : tail.Length);
+        long bytes = OverheadBytes + header.Length + (isTailCounted ? 0 : tail.Length);
         long position = Interlocked.Add(ref _position, bytes);
         long previousPosition = position - bytes;
         bool isCheckDue = position / CheckEveryBytes != previousPosition / CheckEveryBytes;
@@ -67,7 +67,7 @@ internal sealed class PushMessages
             CloseLaggingMailboxes(position);
         }
 
-        return new Push(head.Take(), tail, position);
+        return new Push(header.Take(), tail, position);
     }
 
     private void CloseLaggingMailboxes(long position)

@@ -37,10 +37,11 @@ internal sealed class CommandQueue(Session session)
 
     private int SizeBytes { get; set; }
 
-    private Backend Backend => session.Backend;
+    private RedisServices Services => session.Services;
 
-    // WATCH and CLIENT TRACKING report only later changes, so their client would not notice a copy that is stale.
-    private bool NeedsStrongReads => !session.ReadsCopies || session.Watched.Count > 0 || session.Tracking is not null;
+    // WATCH and CLIENT TRACKING report only later changes, so their client would not notice a stale cached entry.
+    private bool NeedsStrongReads =>
+        !session.UsesLocalCache || session.Watched.Count > 0 || session.Tracking is not null;
 
     public void Add(QueuedCommand command)
     {
@@ -92,7 +93,7 @@ internal sealed class CommandQueue(Session session)
 
     private static bool IsPublish(QueuedCommand command) => command.Data!.Flags.HasFlag(CommandFlags.Publish);
 
-    private static bool IsGet(QueuedCommand command) => command.Row!.Name == "get";
+    private static bool IsGet(QueuedCommand command) => command.Spec!.Name == "get";
 
     // Returns whether this process may evaluate a command on the entries of its keys. A strong read that needs only
     // their headers is a query instead, so that no value travels.
@@ -128,8 +129,8 @@ internal sealed class CommandQueue(Session session)
     private async ValueTask PublishAsync()
     {
         List<QueuedCommand> group = Collect(IsPublish);
-        Message[] messages = [.. group.Select(static command => Channels.MessageOf(command.Row!, command.Arguments))];
-        PublishOutcome outcome = await Backend.Publisher.PublishAsync(messages, Backend.Cluster.Time.GetTimestamp());
+        Message[] messages = [.. group.Select(static command => Channels.MessageOf(command.Spec!, command.Arguments))];
+        PublishOutcome outcome = await Services.Publisher.PublishAsync(messages, Services.Cluster.Time.GetTimestamp());
         if (outcome.Receivers is null)
         {
             Fail(group, outcome.Failure!);
@@ -146,10 +147,10 @@ internal sealed class CommandQueue(Session session)
     // later command could see an older state than an earlier one.
     private async ValueTask ReadAsync(QueuedCommand first)
     {
-        // A lone GET of a copy can use the who-has query.
+        // A single GET through the local cache can use the who-has query.
         if (!first.IsStrong && IsGet(first))
         {
-            ReadResult read = await Backend.Cluster.GetAsync(first.Keys[0]);
+            ReadResult read = await Services.Cluster.GetAsync(first.Keys[0]);
             if (Accept(first, read))
             {
                 FinishGet(first, read.Entry);
@@ -160,7 +161,7 @@ internal sealed class CommandQueue(Session session)
 
         List<QueuedCommand> group = Collect(IsLocalRead, maxKeys: MaxCommandsAtOnce);
         string[] keys = group.Count == 1 ? first.Keys : group.SelectMany(static command => command.Keys).ToArray();
-        MultiGetResult result = await Backend.Cluster.GetManyAsync(keys, first.IsStrong);
+        MultiGetResult result = await Services.Cluster.GetManyAsync(keys, first.IsStrong);
         if (!Accept(first, result.Read))
         {
             return;
@@ -173,7 +174,7 @@ internal sealed class CommandQueue(Session session)
         }
         else if (work > KeySpace.CheapWork)
         {
-            await Backend.YieldAsync();
+            await Services.YieldAsync();
         }
     }
 
@@ -246,12 +247,12 @@ internal sealed class CommandQueue(Session session)
         }
 
         // Reads that need the time run at the primary.
-        var keys = new KeySpace(states, now: default, Backend.Cluster.Time, Backend.Random)
+        var keys = new KeySpace(states, now: default, Services.Cluster.Time, Services.Random)
         {
-            MaxValueBytes = Backend.MaxValueBytes,
+            MaxValueBytes = Services.MaxValueBytes,
             MaxWork = MaxLocalWork + valueBytes,
         };
-        CommandResult result = Backend.Engine.Execute(command.Data!, keys);
+        CommandResult result = Services.Engine.Execute(command.Data!, keys);
         command.Result = result.Status == CommandStatus.TooCostly ? null : result;
         return keys.Work;
     }

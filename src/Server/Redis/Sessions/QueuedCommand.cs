@@ -6,12 +6,12 @@ namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>A command from its check to its reply.</summary>
 /// <param name="request">The command as it has arrived.</param>
-/// <param name="row">Its row; null if it is unknown.</param>
-internal sealed class QueuedCommand(RespRequest request, CommandRow? row)
+/// <param name="spec">Its spec; null if it is unknown.</param>
+internal sealed class QueuedCommand(RespRequest request, CommandSpec? spec)
 {
     public byte[][] Arguments => request.Arguments;
 
-    public CommandRow? Row => row;
+    public CommandSpec? Spec => spec;
 
     /// <summary>The command for the engine; null unless it is a data command or EXEC.</summary>
     public ClientCommand? Data { get; set; }
@@ -36,7 +36,6 @@ internal sealed class QueuedCommand(RespRequest request, CommandRow? row)
     /// </summary>
     public bool HasBareValue { get; set; }
 
-    /// <summary>The failure, or null.</summary>
     public Failure? Failure { get; set; }
 
     /// <summary>True if the failure closes the connection without a reply.</summary>
@@ -47,5 +46,5 @@ internal sealed class QueuedCommand(RespRequest request, CommandRow? row)
 
     public bool IsFinished => Result is not null || Failure is not null;
 
-    public bool MayWrite => Data is null ? row?.MayWrite == true : !Data.IsQuery;
+    public bool MayWrite => Data is null ? spec?.MayWrite == true : !Data.IsQuery;
 }

@@ -10,13 +10,13 @@ namespace Diststore.Server.Redis.Sessions;
 /// True if the connection closes in case this request is refused. The flag is set for protocol errors, for a lack of
 /// memory, and for every inline command.
 /// </param>
-/// <param name="Skipped">The row of a command that was skipped at the memory limit, if its name was complete.</param>
+/// <param name="Skipped">The spec of a command that was skipped at the memory limit, if its name was complete.</param>
 internal readonly record struct RespRequest(
     byte[][] Arguments,
     int SizeBytes,
     string? Error = null,
     bool ClosesIfRefused = false,
-    CommandRow? Skipped = null
+    CommandSpec? Skipped = null
 )
 {
     // For the array of the arguments, and for a slot in a queue that grows by doubling.

@@ -13,25 +13,25 @@ internal sealed class Session
     private readonly Dictionary<string, LogPosition> _watched = [];
     private int _watchedBytes;
 
-    public Session(Backend backend, IClient client, Peer peer, bool readsCopies)
+    public Session(RedisServices services, IClient client, Peer peer, bool usesLocalCache)
     {
-        Backend = backend;
+        Services = services;
         Client = client;
         Peer = peer;
-        ReadsCopies = readsCopies;
-        Id = backend.NextSessionId();
-        ConnectedAt = backend.Cluster.Time.GetTimestamp();
+        UsesLocalCache = usesLocalCache;
+        Id = services.NextSessionId();
+        ConnectedAt = services.Cluster.Time.GetTimestamp();
         ReceivedAt = ConnectedAt;
         Pipelines = new ClientPipelines(
-            backend.Sender,
-            (command, time) => backend.SlowLog.OnEvaluated(this, command, time),
+            services.Sender,
+            (command, time) => services.SlowLog.OnEvaluated(this, command, time),
             peer.Gone
         );
         LogIn(client.Authenticate("default", token: null)!);
         RequiresToken = User.Rights == Rights.None;
     }
 
-    public Backend Backend { get; }
+    public RedisServices Services { get; }
 
     public IClient Client { get; }
 
@@ -39,8 +39,8 @@ internal sealed class Session
 
     public int Id { get; }
 
-    /// <summary>True if reads may return copies. Otherwise reads return the newest value.</summary>
-    public bool ReadsCopies { get; }
+    /// <summary>True if reads may come from the local cache. Otherwise reads return the newest value.</summary>
+    public bool UsesLocalCache { get; }
 
     public bool RequiresToken { get; }
 
@@ -87,11 +87,11 @@ internal sealed class Session
     /// </summary>
     public bool IsResp2Subscriber => IsSubscribed && Replies.Protocol == 2;
 
-    /// <summary>The row of the first command that needs an access token.</summary>
-    public CommandRow? FirstCommand { get; set; }
+    /// <summary>The first command that needs an access token.</summary>
+    public CommandSpec? FirstCommand { get; set; }
 
-    /// <summary>The row of the latest command; null if that was unknown.</summary>
-    public CommandRow? LastCommand { get; set; }
+    /// <summary>The latest command; null if that was unknown.</summary>
+    public CommandSpec? LastCommand { get; set; }
 
     /// <summary>
     /// True if a call to the cluster has failed, until no command waits. All waiting commands then fail at once.
@@ -118,7 +118,7 @@ internal sealed class Session
     {
         if (user != User)
         {
-            // Otherwise a subscriber would keep channels that only its former token allows.
+            // Otherwise a subscriber would keep channels that only its former access token allows.
             if (IsListening)
             {
                 Peer.Disconnect();
@@ -128,7 +128,7 @@ internal sealed class Session
         }
 
         User = user;
-        Group = Backend.GroupOf(user, Peer.Address.Address);
+        Group = Services.GroupOf(user, Peer.Address.Address);
     }
 
     public void Watch(KeyVersion key)
@@ -155,7 +155,7 @@ internal sealed class Session
         if (Mailbox is null)
         {
             Mailbox = new Mailbox(Id, User.Prefix, Group, Peer.Disconnect);
-            Backend.Pushes.Add(Mailbox);
+            Services.Pushes.Add(Mailbox);
         }
 
         return Mailbox;
@@ -171,11 +171,11 @@ internal sealed class Session
 
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {
-            Backend.Messages.Unsubscribe(Mailbox, names: [], kind);
+            Services.Messages.Unsubscribe(Mailbox, names: [], kind);
         }
 
         StopTracking();
-        Backend.Pushes.Remove(Mailbox);
+        Services.Pushes.Remove(Mailbox);
         IsSubscribed = false;
         Mailbox = null;
     }
@@ -184,7 +184,7 @@ internal sealed class Session
     {
         if (Tracking is not null)
         {
-            Backend.Tracker.Remove(Tracking);
+            Services.Tracker.Remove(Tracking);
             Tracking = null;
         }
     }

@@ -33,7 +33,7 @@ internal sealed class SlowLog
             var entry = new RespWriter();
             entry.Array(6);
             entry.Integer(_nextId);
-            entry.Integer(session.Backend.Cluster.Time.GetUtcNow().ToUnixTimeSeconds());
+            entry.Integer(session.Services.Cluster.Time.GetUtcNow().ToUnixTimeSeconds());
             entry.Integer((long)time.TotalMicroseconds);
             entry.Array(Math.Min(command.Arguments.Length, MaxArguments));
             foreach (byte[] argument in command.Arguments.Take(MaxArguments))

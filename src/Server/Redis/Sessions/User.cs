@@ -18,7 +18,7 @@ internal sealed record User(string Name, string Prefix, Rights Rights)
 {
     /// <summary>
     /// Returns whether this user may see the connections and commands of another. Their names and arguments can reveal
-    /// keys, so only an admin sees those of other tokens.
+    /// keys, so only an admin sees those of other access tokens.
     /// </summary>
     public bool MaySee(User other) => this == other || Rights == Rights.Admin;
 }

@@ -22,11 +22,11 @@ public sealed record LimitsOptions
     /// clients are disconnected, or long requests and replies are refused.
     /// </summary>
     [Range(typeof(ByteSize), "1 MiB", "1024 GiB")]
-    public ByteSize MaxBytesInFlight { get; set; } = ByteSize.FromMiB(256);
+    public ByteSize MaxClientMemory { get; set; } = ByteSize.FromMiB(256);
 
     /// <summary>
     /// Concurrent watchers of changes, at most half of Limits:MaxConnections. Above it, new ones get 503.
     /// </summary>
-    [Range(1, ServerOptions.MaxStreamsUpperBound)]
-    public int MaxStreams { get; set; } = 1000;
+    [Range(1, ServerOptions.MaxWatchersUpperBound)]
+    public int MaxWatchers { get; set; } = 1000;
 }

@@ -8,7 +8,7 @@ namespace Diststore.Server.Settings.Sections;
 public sealed record RedisOptions
 {
     /// <summary>
-    /// The port of the Redis protocol, usually 6379. Reads return the newest value. Without tokens it listens on
+    /// The port of the Redis protocol, usually 6379. Reads return the newest value. Without access tokens it listens on
     /// loopback only.
     /// </summary>
     /// <value>a port, or 0 for none</value>
@@ -16,11 +16,12 @@ public sealed record RedisOptions
     public int Port { get; set; }
 
     /// <summary>
-    /// A second port of the Redis protocol, usually 6380. Reads can return copies, at most Copies:MaxStaleness old.
+    /// A second port of the Redis protocol, usually 6380. Reads can return cached entries, at most
+    /// LocalCache:MaxStaleness old.
     /// </summary>
     /// <value>a port, or 0 for none</value>
     [Range(0, IPEndPoint.MaxPort)]
-    public int CopiesPort { get; set; }
+    public int LocalCachePort { get; set; }
 
     /// <summary>
     /// The address of Redis:Port that clients of Sentinel get. Set it behind NAT, or to a name in the certificate.
@@ -39,5 +40,5 @@ public sealed record RedisOptions
     /// Gateways ignore it.
     /// </summary>
     /// <value>numbers from 1 to 15, with commas between them</value>
-    public CommaList CacheDatabases { get; set; } = [];
+    public CommaList EvictableDatabases { get; set; } = [];
 }

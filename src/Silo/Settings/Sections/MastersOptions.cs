@@ -7,7 +7,7 @@ namespace Diststore.Silo.Settings.Sections;
 internal sealed record MastersOptions
 {
     /// <summary>
-    /// If false, this node votes, keeps copies and answers, but does not become a master. For a small third machine.
+    /// If false, this node votes, caches entries and answers, but does not become a master. For a small third machine.
     /// </summary>
     public bool Eligible { get; set; } = true;
 
@@ -21,8 +21,8 @@ internal sealed record MastersOptions
     public Duration TombstoneRetention { get; set; } = new(TimeSpan.FromHours(1));
 
     /// <summary>
-    /// Time to keep the reservation of a master after an orderly stop. Until it is back, new writes are on one disk
-    /// only.
+    /// Restart grace: time in which a master is not replaced after an orderly stop. Until it is back, new writes are on
+    /// one disk only.
     /// </summary>
     [Range(typeof(Duration), "00:00:00", "1.00:00:00")]
     public Duration RestartGrace { get; set; }

@@ -1,0 +1,126 @@
+using System.Buffers.Text;
+using System.Security.Cryptography;
+
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>
+/// The keys that the masters keep for themselves. They begin with NUL, which other keys cannot contain, and a letter
+/// for their kind. Batches, syncs and backups include system keys. Counts, listings, the change feed and invalidations
+/// do not.
+/// </summary>
+public static class SystemKeys
+{
+    /// <summary>
+    /// The system key that tells which idempotency records have expired. Its value is a sequence, as decimal text: all
+    /// records with that sequence or a lower one have expired. For short-lived records, see
+    /// <see cref="ShortIdempotencyExpiredThrough"/>.
+    /// </summary>
+    public const string IdempotencyExpiredThrough = "\0void";
+
+    /// <summary>
+    /// Like <see cref="IdempotencyExpiredThrough"/>, for short-lived records: those of requests that are repeated only
+    /// briefly, see <see cref="IdempotencyToken.IsShortLived"/>.
+    /// </summary>
+    public const string ShortIdempotencyExpiredThrough = "\0void-short";
+
+    /// <summary>The lowest key that is not a system key.</summary>
+    public const string FirstUserKey = "\u0001";
+
+    /// <summary>The prefix of the system keys that hold scripts, and lists of them.</summary>
+    public const string ScriptPrefix = "\0l";
+
+    private const string RecordPrefix = "\0r";
+    private const string ShortRecordPrefix = "\0s";
+    private const string PagePrefix = "\0p";
+    private const string TaskPrefix = "\0d";
+
+    // Short-lived records use a shorter hash to save space. There can be millions of such records, and the store keeps
+    // each key twice: in the record's row and in the change index.
+    private const int ShortHashBytes = 16;
+
+    /// <summary>Returns whether a key is a system key.</summary>
+    public static bool IsSystem(string key) => key.Length > 0 && key[0] == '\0';
+
+    /// <summary>
+    /// Returns the system key of an idempotency record, which has the hash of the client's idempotency key in hex.
+    /// </summary>
+    public static string IdempotencyRecord(ReadOnlySpan<byte> sha256) =>
+        RecordPrefix + Convert.ToHexStringLower(sha256);
+
+    /// <summary>
+    /// Returns the system key of a short-lived idempotency record, which has half of the hash in Base64 for URLs.
+    /// </summary>
+    /// <param name="recordKey">The result of <see cref="IdempotencyRecord"/> for the same idempotency key.</param>
+    public static string ShortIdempotencyRecord(string recordKey)
+    {
+        ReadOnlySpan<char> hexDigits = recordKey.AsSpan(RecordPrefix.Length, length: 2 * ShortHashBytes);
+        byte[] shortHash = Convert.FromHexString(hexDigits);
+        return ShortRecordPrefix + Base64Url.EncodeToString(shortHash);
+    }
+
+    /// <summary>Returns the system key with the sequence through which these databases are evicted.</summary>
+    public static string EvictedThrough(IEnumerable<int> databases) => "\0e" + string.Join(',', databases.Order());
+
+    /// <summary>
+    /// Returns the sequence in an entry like <see cref="IdempotencyExpiredThrough"/>; 0 if malformed.
+    /// </summary>
+    public static long ReadSequence(Entry entry)
+    {
+        if (!Utf8Parser.TryParse(entry.Value, out long sequence, out int bytesRead))
+        {
+            return 0;
+        }
+
+        return bytesRead == entry.Value!.Length ? sequence : 0;
+    }
+
+    /// <summary>Returns whether a key is that of an <see cref="IdempotencyRecord"/>.</summary>
+    public static bool IsIdempotencyRecord(string key) => HasPrefix(key, RecordPrefix);
+
+    /// <summary>Like <see cref="IsIdempotencyRecord"/>, for a key from a gateway. Also checks the hash.</summary>
+    public static bool IsWellFormedIdempotencyRecord(string? key) =>
+        key?.Length == RecordPrefix.Length + (2 * SHA256.HashSizeInBytes)
+        && IsIdempotencyRecord(key)
+        && key[RecordPrefix.Length..].All(char.IsAsciiHexDigitLower);
+
+    /// <summary>Returns whether a key is that of a <see cref="ShortIdempotencyRecord"/>.</summary>
+    public static bool IsShortIdempotencyRecord(string key) => HasPrefix(key, ShortRecordPrefix);
+
+    /// <summary>Returns the beginning of the keys of all pages of a collection.</summary>
+    public static string PagesOf(string treeId) => $"{PagePrefix}{treeId}/";
+
+    /// <summary>Returns whether a key is that of a page. Pages count toward the quota.</summary>
+    public static bool IsPage(string key) => HasPrefix(key, PagePrefix);
+
+    /// <summary>Returns the key of a <see cref="DeferredTask"/>.</summary>
+    public static string OfTask(TaskKind kind, string id) => $"{TaskPrefix}{(int)kind}{id}";
+
+    /// <summary>Returns the id in the key of a task.</summary>
+    public static string TaskIdOf(string key) => key[(TaskPrefix.Length + 1)..];
+
+    /// <summary>Returns the kind in the key of a task; <see cref="TaskKind.None"/> for any other key.</summary>
+    public static TaskKind TaskKindOf(string key) =>
+        HasPrefix(key, TaskPrefix) ? (TaskKind)(key[TaskPrefix.Length] - '0') : TaskKind.None;
+
+    /// <summary>
+    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks and scripts. Each master
+    /// purges idempotency records at its own time, so the digest cannot cover those.
+    /// </summary>
+    public static bool IsInDigest(string key) =>
+        !IsSystem(key) || IsPage(key) || HasPrefix(key, TaskPrefix) || HasPrefix(key, ScriptPrefix);
+
+    /// <summary>Returns a key as messages name it. A page is named with the id of its tree.</summary>
+    public static string NameOf(string key)
+    {
+        if (IsPage(key))
+        {
+            string[] parts = key[PagePrefix.Length..].Split('/', count: 2);
+            return $"(page {parts[^1]} of the collection with tree={parts[0]})";
+        }
+
+        return IsSystem(key) ? $"(system key {key[1..]})" : key;
+    }
+
+    private static bool HasPrefix(ReadOnlySpan<char> key, string prefix) =>
+        key.StartsWith(prefix, StringComparison.Ordinal);
+}

@@ -1,0 +1,81 @@
+using System.Globalization;
+
+namespace Diststore.Core.Model.Stores;
+
+/// <summary>
+/// Assigns keys to Redis databases by their prefixes. Each store counts its keys by database, so the prefixes belong to
+/// the store's format.
+/// </summary>
+public static class DatabasePrefixes
+{
+    /// <summary>The number of databases.</summary>
+    public const int Count = 16;
+
+    /// <summary>The beginning of the prefixes. Database 0 has all keys with another beginning.</summary>
+    public const string Reserved = "redis/";
+
+    // Database 0 has a prefix too, for its encoded keys.
+    private static readonly string[] Prefixes =
+    [
+        $"{Reserved}0/%/",
+        .. Enumerable.Range(1, Count - 1).Select(static database => $"{Reserved}{database}/"),
+    ];
+
+    /// <summary>Returns the prefix that all keys of a database have.</summary>
+    public static string PrefixOf(int database) => database == 0 ? "" : Prefixes[database];
+
+    /// <summary>Returns the database of a key, or -1 if it is in none.</summary>
+    public static int Of(string key)
+    {
+        if (!key.StartsWith(Reserved, StringComparison.Ordinal))
+        {
+            return 0;
+        }
+
+        ReadOnlySpan<char> rest = key.AsSpan(Reserved.Length);
+        ReadOnlySpan<char> digits = rest[..Math.Max(0, rest.IndexOf('/'))];
+        bool isDatabase = byte.TryParse(digits, CultureInfo.InvariantCulture, out byte database) && database < Count;
+
+        // The prefix excludes other spellings of the number, such as 01, and the keys of database 0 that are not
+        // encoded.
+        return isDatabase && key.StartsWith(Prefixes[database], StringComparison.Ordinal) ? database : -1;
+    }
+}
+
+/// <summary>The numbers of keys in the databases. An expired key counts until it is deleted.</summary>
+/// <param name="Values">The number of keys in each database, and then the number of those with an expiry time.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keycounts")]
+public sealed record KeyCounts([property: Id(0)] long[] Values)
+{
+    /// <summary>The length of <see cref="Values"/>.</summary>
+    public const int Length = 2 * DatabasePrefixes.Count;
+
+    /// <summary>Returns the number of keys in a database.</summary>
+    public long KeysOf(int database) => Values[database];
+
+    /// <summary>Returns the number of keys with an expiry time in a database.</summary>
+    public long ExpiringOf(int database) => Values[DatabasePrefixes.Count + database];
+
+    /// <inheritdoc/>
+    public bool Equals(KeyCounts? other) => Values.AsSpan().SequenceEqual(other?.Values);
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => Values[0].GetHashCode();
+}
+
+/// <summary>The primary's figures about all keys.</summary>
+/// <param name="Counts">The numbers of keys.</param>
+/// <param name="LiveBytes">See <see cref="StoreState.LiveBytes"/>.</param>
+/// <param name="MaxBytes">The quota; 0 for none.</param>
+/// <param name="EvictedKeys">The keys that the primary has evicted since it took its role.</param>
+/// <param name="InSync">The size of the in-sync set.</param>
+/// <param name="EvictableDatabases">The databases from which the primary evicts.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keytotals")]
+public sealed record KeyTotals(
+    [property: Id(0)] KeyCounts Counts,
+    [property: Id(1)] long LiveBytes,
+    [property: Id(2)] long MaxBytes,
+    [property: Id(3)] long EvictedKeys,
+    [property: Id(4)] int InSync,
+    [property: Id(5)] int[] EvictableDatabases
+);

@@ -1,0 +1,83 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Runs each <see cref="DeferredTask"/> that is due, step by step. After a step, a task is due later than the others,
+/// so no task starves. Node scheduler only.
+/// </summary>
+internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primary)
+{
+    private const int MaxTasksPerRequest = 128;
+
+    // The limit for _pageDebt. A long page counts once more for each BytesPerPage.
+    private const int MaxPageDebt = 256;
+    private const int BytesPerPage = 4096;
+
+    // Tasks wait among the slow writes, like a client whose pipelines take this long. A step takes less, but with that
+    // time a client would wait for a hundred steps after a command of one second.
+    private static readonly TimeSpan ExpectedCost = TimeSpan.FromMilliseconds(100);
+
+    private long _pageDebt; // the written pages less the deleted ones, since no page last waited for its deletion
+
+    /// <summary>Runs the tasks of one kind until the role ends.</summary>
+    public async Task RunAsync(TaskKind kind)
+    {
+        while (!primary.HasEnded)
+        {
+            WriteReply? reply = null;
+            if (primary.MayOrderWrites && await NextStepsAsync(kind) is { } steps)
+            {
+                reply = await primary.Writes.EnqueueAsync(new WaitingWrite(steps));
+            }
+
+            if (reply?.Status != WriteOutcome.Done)
+            {
+                await context.DelayToNextPeriod(ExpirySweep.Period);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns the deletion of pages that must precede the next batch, or null. As long as dropped pages exist, the
+    /// primary deletes as many pages as clients write. So no client makes garbage faster than it goes. If
+    /// <paramref name="needsRoom"/> is true, all dropped pages go first.
+    /// </summary>
+    public async ValueTask<PrimaryRequest?> NextUrgentStepsAsync(bool needsRoom)
+    {
+        if (!needsRoom && _pageDebt < MaxPageDebt)
+        {
+            return null;
+        }
+
+        PrimaryRequest? steps = await NextStepsAsync(TaskKind.DropTree) ?? await NextStepsAsync(TaskKind.CutSubtrees);
+        if (steps is null)
+        {
+            _pageDebt = 0;
+        }
+
+        return steps;
+    }
+
+    /// <summary>Counts the pages of an applied batch.</summary>
+    public void OnApplied(Batch batch)
+    {
+        foreach (Entry entry in batch.Entries)
+        {
+            if (SystemKeys.IsPage(entry.Key))
+            {
+                long pages = entry.Value is null ? -1 : 1 + (entry.Value.Length / BytesPerPage);
+                _pageDebt = Math.Max(0, _pageDebt + pages);
+            }
+        }
+    }
+
+    private async ValueTask<PrimaryRequest?> NextStepsAsync(TaskKind kind)
+    {
+        IReadOnlyList<EntryHeader> due = await context.Store.ReadExpiredAsync(context.UtcNow, MaxTasksPerRequest, kind);
+        Command[] steps = [.. due.Select(task => new ResumeTask(kind, SystemKeys.TaskIdOf(task.Key)))];
+        return steps is [] ? null : new CommandRequest([steps], ExpectedCost: ExpectedCost);
+    }
+}

@@ -1,0 +1,65 @@
+using System.Diagnostics.Metrics;
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Core.Replication;
+using Diststore.Gateway.Settings;
+
+namespace Diststore.Gateway;
+
+/// <summary>A gateway's local cache, with the settings that reads from it need.</summary>
+/// <param name="Cache">The cache; <see langword="null"/> if the gateway has none.</param>
+/// <param name="Name">The gateway's name.</param>
+/// <param name="MaxStaleness">The default staleness bound of reads.</param>
+internal sealed record GatewayCache(LocalCache? Cache, string Name, TimeSpan MaxStaleness)
+{
+    public const string MeterName = "Diststore.Gateway";
+
+    public static GatewayCache Of(GatewaySettings settings, TimeProvider time)
+    {
+        long maxBytes = settings.LocalCache.MaxBytes.Bytes;
+        LocalCache? cache = maxBytes == 0 ? null : new LocalCache(maxBytes, NodeSettings.LocalCacheTimeToLive, time);
+        return new GatewayCache(cache, settings.Node.Name, settings.LocalCache.MaxStaleness.Value);
+    }
+
+    public void Observe(IMeterFactory meters)
+    {
+        if (Cache is not { } cache)
+        {
+            return;
+        }
+
+        Meter meter = meters.CreateFor(Name, MeterName);
+        KeyValuePair<string, object?> tag = NodeMeters.TagOf(Name);
+        meter.CreateObservableGauge(
+            "diststore.cache.entries",
+            () => new Measurement<long>(cache.Count, tag),
+            "{entry}",
+            "Entries in the gateway's local cache."
+        );
+        meter.CreateObservableGauge(
+            "diststore.cache.size",
+            () => new Measurement<long>(cache.Bytes, tag),
+            "By",
+            "Memory that the local cache uses."
+        );
+        meter.CreateObservableGauge(
+            "diststore.sequence.followed",
+            () => new Measurement<long>(cache.CurrentState.CompleteThrough?.Sequence ?? 0, tag),
+            unit: null,
+            "The last sequence whose invalidations the gateway has applied."
+        );
+    }
+
+    /// <summary>Polls the cluster for invalidations until <paramref name="stopping"/> is cancelled.</summary>
+    public Task FollowAsync(InvalidationUpstream upstream, TimeProvider time, CancellationToken stopping)
+    {
+        if (Cache is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        var poller = new GatewayInvalidationPoller(Cache, MaxStaleness, time, upstream.PollAsync);
+        return poller.RunAsync(stopping);
+    }
+}

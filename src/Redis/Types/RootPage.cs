@@ -1,0 +1,37 @@
+namespace Diststore.Redis.Types;
+
+/// <summary>The root page of a tree, with the fields that concern the whole tree.</summary>
+internal sealed class RootPage
+{
+    // Far more than any tree needs: each level multiplies the number of pages.
+    private const int MaxHeight = 64;
+
+    public Page Page { get; set; } = Page.Of(items: []);
+
+    /// <summary>The highest number that a page of the tree has had. Numbers are never used again.</summary>
+    public long LastNumber { get; set; }
+
+    /// <summary>The seed for the hashes of fields; 0 if the tree has none.</summary>
+    public long Seed { get; set; }
+
+    /// <summary>The value for which a cache of parsed trees may return this tree; null for none.</summary>
+    public byte[]? StoredAs { get; set; }
+
+    /// <exception cref="FormatException">The bytes are malformed.</exception>
+    public static RootPage Read(PageReader reader)
+    {
+        var root = new RootPage { LastNumber = reader.Number(), Seed = reader.Number() };
+        long height = reader.Number();
+        root.Page = height <= MaxHeight ? new Page((int)height) : throw new FormatException("the tree is too high");
+        root.Page.Load(reader);
+        return root;
+    }
+
+    public void Write(PageWriter writer)
+    {
+        writer.Number(LastNumber);
+        writer.Number(Seed);
+        writer.Number(Page.Height);
+        Page.Write(writer);
+    }
+}

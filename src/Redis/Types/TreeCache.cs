@@ -1,0 +1,57 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Redis.Types;
+
+/// <summary>
+/// Caches the trees of a batch, with their loaded pages, for its next commands. Otherwise fifty pushes would parse the
+/// same pages fifty times. A cached tree is valid only while its key has the very array that the tree was read from or
+/// saved as. So a command that is rolled back, or that does not save its changes, leaves nothing behind.
+/// </summary>
+internal static class TreeCache
+{
+    /// <summary>Returns the trees in the current value of a key.</summary>
+    public static RootPage[] Read(KeySpace keys, string key, byte[] value, Func<byte[], RootPage[]> parse)
+    {
+        if (
+            keys.Parsed.GetValueOrDefault(key) is RootPage[] cached
+            && Array.TrueForAll(cached, root => root.StoredAs == value)
+        )
+        {
+            return cached;
+        }
+
+        RootPage[] roots = parse(value);
+        Cache(keys, key, value, roots);
+        return roots;
+    }
+
+    /// <summary>Stores the root pages of trees as the value of a key.</summary>
+    public static void Put(
+        KeySpace keys,
+        string key,
+        RootPage[] roots,
+        ValueFormat format = default,
+        DateTimeOffset? expiresAt = null
+    )
+    {
+        var writer = new PageWriter();
+        foreach (RootPage root in roots)
+        {
+            root.Write(writer);
+        }
+
+        byte[] value = writer.Finish();
+        keys.Put(key, value, format, expiresAt);
+        Cache(keys, key, value, roots);
+    }
+
+    private static void Cache(KeySpace keys, string key, byte[] value, RootPage[] roots)
+    {
+        foreach (RootPage root in roots)
+        {
+            root.StoredAs = value;
+        }
+
+        keys.Parsed[key] = roots;
+    }
+}

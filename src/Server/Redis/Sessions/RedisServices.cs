@@ -1,0 +1,133 @@
+using System.Collections.Concurrent;
+using System.Net;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.PubSub;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Redis.Sessions;
+
+/// <summary>The services that all sessions of a process share. Thread-safe.</summary>
+internal sealed class RedisServices
+{
+    // With this many further groups, those without a connection are forgotten.
+    private const int MaxUnusedGroups = 4096;
+
+    private readonly Dictionary<(string User, IPAddress Address), ClientGroup> _groups = []; // guarded by itself
+    private int _lastSessionId; // interlocked
+
+    /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
+    /// <param name="time">The clock.</param>
+    /// <param name="random">
+    /// The random number generator. Must be thread-safe if sessions run on several threads.
+    /// </param>
+    /// <param name="logger">The log.</param>
+    /// <param name="maxValueBytes">The maximum length of a value.</param>
+    /// <param name="stopping">Cancelled when the host stops.</param>
+    public RedisServices(
+        IDiststore store,
+        TimeProvider time,
+        Random random,
+        ILogger logger,
+        int maxValueBytes,
+        CancellationToken stopping = default
+    )
+    {
+        Cluster = new ClusterCalls(store, time, logger, stopping);
+        Sender = new PipelineSender(Cluster, random, maxValueBytes);
+        Guid processId = RandomIds.Create(random);
+        Pops = new PopAcknowledger(Cluster, Sender, processId);
+        Waiters = new Waiters(time);
+        Messages = new MessageRouter(Cluster, Pushes);
+        Publisher = new Publisher(Cluster, processId);
+        Tracker = new KeyTracker(Cluster, Pushes, Messages, Waiters);
+        Announcer = new PrimaryAnnouncer(Cluster, Messages, ConnectedGroups, OnPrimaryLost);
+        Random = random;
+        MaxValueBytes = maxValueBytes;
+    }
+
+    public ClusterCalls Cluster { get; }
+
+    public PipelineSender Sender { get; }
+
+    public PushMessages Pushes { get; } = new();
+
+    public MessageRouter Messages { get; }
+
+    public Publisher Publisher { get; }
+
+    public KeyTracker Tracker { get; }
+
+    public Waiters Waiters { get; }
+
+    public PopAcknowledger Pops { get; }
+
+    public PrimaryAnnouncer Announcer { get; }
+
+    /// <summary>Evaluates the reads that need no pages.</summary>
+    public CommandEngine Engine { get; } = new();
+
+    public Random Random { get; }
+
+    public int MaxValueBytes { get; }
+
+    /// <summary>True if clients may delete all keys of database 0.</summary>
+    public bool AllowsFlush { get; init; }
+
+    /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
+    public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
+
+    /// <summary>The sessions of the open connections, by their ids.</summary>
+    public ConcurrentDictionary<int, Session> Sessions { get; } = [];
+
+    public SlowLog SlowLog { get; } = new();
+
+    /// <summary>The limit for the connections of both protocols.</summary>
+    public int? MaxConnections { get; init; }
+
+    /// <summary>Returns the number of commands that the sessions have finished.</summary>
+    public Func<long>? CountCommands { get; init; }
+
+    /// <summary>Lets other connections run.</summary>
+    public Func<ValueTask> YieldAsync { get; init; } = static () => default;
+
+    /// <summary>The id of the latest session, and so the number of sessions so far.</summary>
+    public int LastSessionId => _lastSessionId;
+
+    public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);
+
+    /// <summary>Returns the group of a user's connections from an address.</summary>
+    public ClientGroup GroupOf(User user, IPAddress address)
+    {
+        lock (_groups)
+        {
+            if (_groups.Count > MaxUnusedGroups && _groups.Count > MaxUnusedGroups + Sessions.Count)
+            {
+                foreach (var unused in _groups.ExceptBy(ConnectedGroups(), static pair => pair.Value))
+                {
+                    _groups.Remove(unused.Key);
+                }
+            }
+
+            _groups.TryAdd((user.Name, address), new ClientGroup());
+            return _groups[(user.Name, address)];
+        }
+    }
+
+    private IEnumerable<ClientGroup> ConnectedGroups() => Sessions.Values.Select(static session => session.Group);
+
+    // The clients then look for another node. A subscriber stays for the events of Sentinel, unless its broker session
+    // ends.
+    private void OnPrimaryLost()
+    {
+        foreach (
+            Session session in Sessions.Values.Where(static session => !session.UsesLocalCache && !session.IsSubscribed)
+        )
+        {
+            session.Peer.Disconnect();
+        }
+    }
+}

@@ -1,9 +1,0 @@
-using Diststore.Silo.Voters;
-
-namespace Diststore.Silo.Membership;
-
-/// <summary>A cluster whose nodes all run in this process. It has one voter, in memory.</summary>
-internal sealed class LoneCluster(ILoggerFactory loggers) : Clustering(new LoneVoter(loggers).Metadata)
-{
-    public override ValueTask DisposeAsync() => ValueTask.CompletedTask;
-}

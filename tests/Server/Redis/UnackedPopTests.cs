@@ -1,0 +1,496 @@
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Redis.Commands;
+using Diststore.Server.Access;
+using Diststore.Server.Connections;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Tests.Http;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
+using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>An element that a blocking pop has taken reaches its client, or goes back.</summary>
+public sealed class UnackedPopTests
+{
+    private const int Dropped = 69; // event id of the log
+
+    // The period of the checks for an acknowledgement, and the time for which acks are collected.
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(25);
+
+    [Fact]
+    public async Task The_elements_of_a_dead_process_go_back_to_their_ends_also_after_a_delete_and_in_a_full_store()
+    {
+        var time = new TestTime { Runs = true };
+        await using TestServer server = await TestServer.StartAsync(
+            settings: static usual => usual with { DataMaxBytes = 100_000 },
+            nodeTime: time
+        );
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync("RPUSH l a b c d e", "RPUSH deleted a b", "ZADD z 1 a 2 b 3 c", "RPUSH text a");
+        await client.AskAsync($"SET cache {new string('x', 100_000)}");
+        string[] pops = ["BLMPOP 0 1 l LEFT COUNT 2", "BRPOP l 0", "BLPOP deleted 0", "BZPOPMAX z 0", "BLPOP text 0"];
+        for (int i = 0; i < pops.Length; i++)
+        {
+            await server.RunElsewhereAsync(pops[i], attemptId: $"0/{i}");
+        }
+
+        Assert.Equal(
+            ["[c d]", ":1", "+OK"],
+            await client.SendAsync("LRANGE l 0 -1", "DEL deleted", "RENAME cache text")
+        );
+        time.JumpWall(UnackedPops.Lifetime);
+
+        await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
+        Assert.Equal(
+            ["[a b c d e]", "[a]", "[a 1 b 2 c 3]", "+string"],
+            await client.SendAsync("LRANGE l 0 -1", "LRANGE deleted 0 -1", "ZRANGE z 0 -1 WITHSCORES", "TYPE text")
+        );
+    }
+
+    [Fact]
+    public async Task A_member_that_was_added_again_keeps_its_new_score_and_the_log_says_so()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync("ZADD z 1 a 2 b");
+        await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
+        await client.AskAsync("ZADD z 7 a");
+
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isTakenOver: Task.FromResult(false));
+
+        Assert.Equal("[b 2 a 7]", await client.AskAsync("ZRANGE z 0 -1 WITHSCORES"));
+        Assert.Contains("z has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(1500, 1, 1000)]
+    [InlineData(4, 900_000, 2)]
+    public async Task A_pop_takes_only_what_one_step_can_put_back(int count, int bytes, int expected)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync(Enumerable.Range(0, count).Select(i => $"ZADD z {i} {i}{new string('x', bytes)}"));
+
+        await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 1000000", attemptId: "0/a");
+        Assert.Equal($":{count - expected}", await client.AskAsync("ZCARD z"));
+
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isTakenOver: Task.FromResult(false));
+        Assert.Equal($":{count}", await client.AskAsync("ZCARD z"));
+    }
+
+    [Fact]
+    public async Task A_flush_deletes_the_unacked_pops_of_its_database_in_steps()
+    {
+        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        using Wire client = await server.ConnectAsync();
+        foreach (string id in (string[])["0/a", "10/a", "1/a", "1/b", "1/c", "1/d", "1/e", "1/f"])
+        {
+            await client.AskAsync($"RPUSH l {new string('x', 900_000)}");
+            await server.RunElsewhereAsync("BLPOP l 0", id);
+        }
+
+        Assert.Equal(["+OK", "+OK"], await client.SendAsync("SELECT 1", "FLUSHDB"));
+        Assert.Equal(["0/a", "10/a"], await server.UnackedPopsAsync());
+        Assert.Equal("+OK", await client.AskAsync("FLUSHALL"));
+        Assert.Empty(await server.UnackedPopsAsync());
+    }
+
+    [Theory]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    public async Task Only_a_reply_that_the_clients_machine_has_acknowledged_counts(bool hasTls, bool readsReply)
+    {
+        using TrialAuthority authority = CertificateFolder.NewAuthority();
+        using var folder = new CertificateFolder(authority);
+        using X509Certificate2 expected = X509Certificate2.CreateFromPem(File.ReadAllText(folder.Certificate.Path));
+        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open(checksPeers: false));
+
+        // The server's socket takes the whole reply, but the client's has no room for it.
+        const int Bytes = 30_000;
+        using var socket = new TcpClient { ReceiveBufferSize = 4096 };
+        await socket.ConnectAsync(IPAddress.Loopback, server.Port);
+        using var worker = new Wire(socket);
+        if (hasTls)
+        {
+            await worker.BeginTlsAsync(
+                new SslClientAuthenticationOptions
+                {
+                    TargetHost = "localhost",
+                    RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
+                }
+            );
+        }
+
+        await worker.AskAsync($"RPUSH k {new string('x', Bytes)}");
+        ConnectionStats stats = server.Services.GetRequiredService<ConnectionLimit>().OpenConnections[0].Stats;
+        await worker.WriteAsync(Wire.Encode("BLPOP k 0"));
+        await Eventually.TrueAsync(() => stats.SentBytes > Bytes);
+        if (readsReply)
+        {
+            await worker.ReadAsync();
+        }
+
+        worker.Dispose();
+
+        await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
+        string[] keys = readsReply || !OperatingSystem.IsLinux() ? [] : ["k"];
+        Assert.Equal(keys, await server.KeysAsync());
+    }
+
+    // As Celery, the worker records its job on another connection.
+    [Theory]
+    [InlineData("closes", false, "[]")]
+    [InlineData("closes", true, "[a]")]
+    [InlineData("goes on", true, "[]")]
+    [InlineData("works", false, "[]")]
+    [InlineData("works", true, "[a]")]
+    [InlineData("is cut off", false, "[a]")]
+    [InlineData("works through a pause of the node", false, "[a]")]
+    public async Task After_a_failure_only_the_next_command_shows_that_a_worker_has_its_job(
+        string worker,
+        bool writeFails,
+        string left
+    )
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+            {
+                if (!writeFails || request.Pipelines[0][0].AllKeys is not ["unacked"])
+                {
+                    return await node.WriteAsync(request);
+                }
+
+                time.Advance(ClusterCalls.MaxWait);
+                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+            },
+        });
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
+        Assert.StartsWith(writeFails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
+        await WaitUntilHeldAsync(time);
+        Assert.Single(await server.UnackedPopsAsync());
+
+        switch (worker)
+        {
+            case "closes":
+                popping.Dispose();
+                break;
+            case "goes on":
+                await popping.AskAsync("PING");
+                break;
+            case "is cut off":
+                await other.AskAsync($"CLIENT KILL ID {id}");
+                break;
+            default:
+                time.Advance(worker == "works" ? PopDelivery.HoldTime : 2 * PopDelivery.HoldTime);
+                time.FireAll(PopDelivery.HoldTime);
+                break;
+        }
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
+    }
+
+    // A failover disconnects subscribers, even if no command fails. Celery then closes its other connections, without
+    // reading the reply of its pop. A busy worker does that only after its job.
+    [Theory]
+    [InlineData("disconnect, pop, close", "[a b c]")]
+    [InlineData("pop, disconnect, close", "[a b c]")]
+    [InlineData("pop, work, disconnect, idle, pop, close", "[b c]")]
+    [InlineData("disconnect, pop, work, idle, pop, close", "[a b c]")]
+    [InlineData("pop, work, disconnect, idle, pop, work", "[c]")]
+    [InlineData("disconnect, idle, pop, work, pop, close", "[c]")]
+    public async Task A_job_returns_if_its_worker_may_have_closed_because_its_subscriber_was_disconnected(
+        string steps,
+        string left
+    )
+    {
+        var time = new TestTime();
+        var poll = new TaskCompletionSource<MessageReply>();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnExchange = async request =>
+                request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.ExchangeAsync(request),
+        });
+        using Wire worker = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire producer = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE control");
+        await producer.AskAsync("RPUSH k a b c");
+
+        foreach (string step in steps.Split(", "))
+        {
+            switch (step)
+            {
+                case "pop":
+                    await worker.AskAsync("BLPOP k 0");
+                    await WaitUntilHeldAsync(time);
+                    break;
+                case "work":
+                    await time.FireAsync(PopDelivery.HoldTime);
+                    await WaitUntilPopsResolvedAsync(server, time);
+                    break;
+                case "disconnect":
+                    poll.SetResult(new MessageReply(MessageOutcome.Gap));
+                    Assert.Null(await subscriber.ReadAsync());
+                    time.Advance(Tick);
+                    break;
+                case "idle":
+                    time.Advance(2 * PopDelivery.HoldTime);
+                    break;
+                default:
+                    worker.Dispose();
+                    await WaitUntilPopsResolvedAsync(server, time);
+                    break;
+            }
+        }
+
+        Assert.Equal(left, await producer.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Fact]
+    public async Task A_job_returns_if_the_node_is_paused_right_after_the_reply_and_the_worker_closes()
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        using Wire worker = await server.ConnectAsync();
+        using Wire producer = await server.ConnectAsync();
+        await producer.AskAsync("RPUSH k a");
+        await worker.AskAsync("BLPOP k 0");
+        await Eventually.TrueAsync(() => time.HasTimer(Tick));
+
+        time.Advance(2 * PopDelivery.HoldTime);
+        worker.Dispose();
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal("[a]", await producer.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task No_job_returns_while_its_reply_is_on_its_way_to_a_worker_that_reads_nothing_for_12_seconds()
+    {
+        const int Jobs = 200;
+        string job = new('x', 200_000);
+        int extended = 0;
+        var time = new TestTime();
+        var nodeTime = new TestTime { HasSystemTimers = true };
+        await using TestServer server = await TestServer.StartAsync(
+            portTime: time,
+            nodeTime: nodeTime,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                {
+                    WriteResult result = await node.WriteAsync(request);
+                    if (request.Pipelines[0][0] is ExtendPop)
+                    {
+                        Interlocked.Add(ref extended, result.Pipelines?[0].Results.Length ?? 0);
+                    }
+
+                    return result;
+                },
+            }
+        );
+        using Wire producer = await server.ConnectAsync();
+        Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(BeginPopAsync));
+
+        // This pop is the last to become due. Its return shows that the primary has passed all others.
+        await producer.AskAsync("RPUSH marker a");
+        await server.RunElsewhereAsync("BLPOP marker 0", attemptId: "0/marker");
+
+        nodeTime.Advance(TimeSpan.FromSeconds(5));
+        time.AdvanceSeconds(5);
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return Volatile.Read(ref extended) >= Jobs;
+        });
+        nodeTime.Advance(TimeSpan.FromSeconds(7));
+        time.Advance(TimeSpan.FromSeconds(7));
+        await Eventually.TrueAsync(async () => await producer.AskAsync("LLEN marker") == ":1");
+        await Task.WhenAll(
+            workers.Select(
+                async (worker, i) =>
+                {
+                    Assert.Equal($"[{i} {job}]", await worker.ReadAsync());
+                    await worker.AskAsync("PING");
+                }
+            )
+        );
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Array.ForEach(workers, static worker => worker.Dispose());
+        Assert.Equal(["marker"], await server.KeysAsync());
+
+        async Task<Wire> BeginPopAsync(int key)
+        {
+            var socket = new TcpClient { ReceiveBufferSize = 16 * 1024 };
+            await socket.ConnectAsync(IPAddress.Loopback, server.Port);
+            var worker = new Wire(socket);
+            Assert.Equal(":1", await worker.AskAsync($"RPUSH {key} {job}"));
+            await worker.WriteAsync(Wire.Encode($"BLPOP {key} 0"));
+            await Eventually.TrueAsync(() => socket.Available > 0);
+            return worker;
+        }
+    }
+
+    [Theory]
+    [InlineData("other", 0)]
+    [InlineData("own", 200)]
+    public async Task Only_a_LOADING_for_the_token_of_the_workers_returns_their_jobs(string token, int returned)
+    {
+        const int Jobs = 200;
+        var time = new TestTime();
+        using var tokens = new TokenFileFolder(
+            TokenFileFolder.Line("workers", "write", "own"),
+            TokenFileFolder.Line("tenant", "write", "other")
+        );
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.TokensFile = TokensFile.Open(tokens.File),
+            portTime: time
+        );
+        using Wire tenant = await server.ConnectAsync();
+        Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(_ => server.ConnectAsync()));
+        await Task.WhenAll(
+            workers.Select(static (worker, i) => worker.SendAsync("AUTH own", $"RPUSH {i} a", $"BLPOP {i} 0"))
+        );
+        while (server.RedisServices.FlushSlots.CurrentCount > 0)
+        {
+            await server.RedisServices.FlushSlots.WaitAsync();
+        }
+
+        string[] replies = await tenant.SendAsync($"AUTH {token}", "SELECT 1", "FLUSHDB");
+        time.Advance(PopDelivery.HoldTime);
+        await Eventually.TrueAsync(async () =>
+        {
+            time.FireAll(Tick);
+            time.FireAll(PopDelivery.HoldTime);
+            return await server.UnackedPopsAsync() is [];
+        });
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Array.ForEach(workers, static worker => worker.Dispose());
+        Assert.StartsWith("-LOADING ", replies[^1], StringComparison.Ordinal);
+        Assert.Equal(returned, (await server.KeysAsync()).Length);
+    }
+
+    [Theory]
+    [InlineData("RPUSH q a", "BLPOP q 0")]
+    [InlineData("RPUSH q a b", "BLPOP q 0")]
+    [InlineData("ZADD q 1 a", "BZPOPMIN q 0")]
+    public async Task An_element_that_returns_keeps_the_expiry_of_its_key(string add, string pop)
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        using Wire worker = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        string[] replies = await worker.SendAsync("CLIENT ID", add, "EXPIRE q 3000", "PEXPIRETIME q", pop);
+
+        await other.AskAsync($"CLIENT KILL ID {replies[0][1..]}");
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(replies[3], await other.AskAsync("PEXPIRETIME q"));
+    }
+
+    [Fact]
+    public async Task Many_unacked_pops_are_deleted_by_few_requests_also_without_replies()
+    {
+        const int Count = 200;
+        int deletions = 0;
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+            {
+                deletions += request.Pipelines[0][0].AllKeys is [] ? 1 : 0;
+                return await node.WriteAsync(request);
+            },
+        });
+        using Wire client = await server.ConnectAsync();
+        string pops = string.Concat(Enumerable.Repeat("RPUSH k a\r\nBLPOP k 0\r\n", Count));
+        await client.WriteAsync($"CLIENT REPLY OFF\r\n{pops}CLIENT REPLY ON\r\n");
+        Assert.Equal("+OK", await client.ReadAsync());
+        Assert.Equal(Count, (await server.UnackedPopsAsync()).Length);
+
+        await WaitUntilPopsResolvedAsync(server, time);
+
+        Assert.Equal(1, deletions);
+        Assert.Empty(await server.KeysAsync());
+    }
+
+    [Theory]
+    [InlineData("BLPOP k 0", true, "[k a]", "[b]")]
+    [InlineData("BLPOP k 0", false, "[k a]", "[b]")]
+    [InlineData("BLPOP k 0.001", true, null, "[a b]")]
+    [InlineData("BLMOVE k l LEFT LEFT 0", true, "-UNKNOWN", "[b]")]
+    public async Task An_unknown_outcome_loses_nothing_and_is_never_nil(
+        string pop,
+        bool hasRun,
+        string? reply,
+        string left
+    )
+    {
+        var time = new TestTime { Runs = true };
+        CommandRequest? lost = null;
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+            {
+                if (lost is not null || !BlockingTests.IsAttempt(request))
+                {
+                    return await node.WriteAsync(request);
+                }
+
+                lost = request;
+                if (hasRun)
+                {
+                    await node.WriteAsync(request);
+                }
+
+                time.Advance(ClusterCalls.MaxWait);
+                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+            },
+        });
+        using Wire worker = await server.ConnectAsync();
+        await worker.AskAsync("RPUSH k a b");
+
+        await worker.WriteAsync(Wire.Encode(pop));
+
+        Assert.Equal(reply, (await worker.ReadAsync())?.Split(" the ")[0]);
+        await server.Node.WriteAsync(lost!); // arrives late
+        await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
+        using Wire client = await server.ConnectAsync();
+        Assert.Equal(left, await client.AskAsync("LRANGE k 0 -1"));
+    }
+
+    // Waits until the client's machine has acknowledged the reply, and the node waits for the client's next command.
+    private static Task WaitUntilHeldAsync(TestTime time) =>
+        Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return time.HasTimer(PopDelivery.HoldTime);
+        });
+
+    private static Task WaitUntilPopsResolvedAsync(TestServer server, TestTime time) =>
+        Eventually.TrueAsync(async () =>
+        {
+            time.FireAll(Tick);
+
+            // A stop waits for the last pops, and their timers fire only here.
+            return await server.UnackedPopsAsync() is []
+                && server.RedisServices.Sessions.Values.All(static session => session.LastPop.IsCompleted);
+        });
+}
