@@ -30,8 +30,8 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request);
 
     /// <summary>Publishes or fetches pub/sub messages of Redis clients through the primary.</summary>
-    [Alias("Exchange")]
-    Task<MessageReply> ExchangeAsync(MessageRequest request);
+    [Alias("CallBroker")]
+    Task<MessageReply> CallBrokerAsync(MessageRequest request);
 
     /// <summary>Reads one key, from other nodes if necessary.</summary>
     [Alias("Get")]

@@ -128,7 +128,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         ReadResult lastResult = FailedRead(ReadOutcome.Unavailable);
         for (int attempt = 0; attempt < MaxReadAttempts; attempt++)
         {
-            if (options.AcceptsAnyAge)
+            if (options.AcceptsDefaultConsistency)
             {
                 try
                 {
@@ -416,15 +416,15 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async ValueTask<MessageReply> ExchangeAsync(MessageRequest request)
+    public async ValueTask<MessageReply> CallBrokerAsync(MessageRequest request)
     {
         if (!request.IsRepeatable)
         {
-            return await WriteToAnyNodeAsync(grain => grain.ExchangeAsync(request), CreateFailure);
+            return await WriteToAnyNodeAsync(grain => grain.CallBrokerAsync(request), CreateFailure);
         }
 
         MessageReply? result = await ReadFromAnyNodeAsync(
-            grain => grain.ExchangeAsync(request),
+            grain => grain.CallBrokerAsync(request),
             isFinal: static reply => reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown)
         );
         return result ?? new MessageReply(MessageOutcome.Unavailable);

@@ -85,13 +85,14 @@ internal sealed class NodeGrain(
 
     public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => node.QueryOnPrimaryAsync(request);
 
-    public Task<MessageReply> ExchangeAsync(MessageRequest request)
+    public Task<MessageReply> CallBrokerAsync(MessageRequest request)
     {
         GatewayRequests.Check(request);
-        return ServingNode().ExchangeAsync(request).AsTask();
+        return ServingNode().CallBrokerAsync(request).AsTask();
     }
 
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => node.ExchangeOnPrimaryAsync(request);
+    public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
+        node.CallBrokerOnPrimaryAsync(request);
 
     public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => ServingNode().DeleteAsync(request).AsTask();
 
@@ -163,7 +164,7 @@ internal sealed class NodeGrain(
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => node.ReplicateAsync(request);
 
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) => node.AlignAsync(request);
+    public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) => node.ReconcileLogAsync(request);
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => node.ConfirmEpochAsync(request);
 

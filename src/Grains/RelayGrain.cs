@@ -41,7 +41,7 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => Target.ReplicateAsync(request);
 
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) => Target.AlignAsync(request);
+    public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) => Target.ReconcileLogAsync(request);
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => Target.ConfirmEpochAsync(request);
 
@@ -84,7 +84,8 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 
     public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => Target.QueryOnPrimaryAsync(request);
 
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => Target.ExchangeOnPrimaryAsync(request);
+    public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
+        Target.CallBrokerOnPrimaryAsync(request);
 
     public Task<WatchReply> WatchAsync(ChangesQuery query) => Target.WatchAsync(query);
 

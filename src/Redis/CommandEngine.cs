@@ -31,9 +31,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         {
             ClientCommand client => IsValid(client),
             AckPop ack => IsValidId(ack.Id),
-            ExtendPop extend => IsValidId(extend.Id),
+            ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
-            _ => command is ImmediateReply { Reply: not null } or DeleteKeys { Keys: not null } or FlushPops,
+            _ => command is ImmediateReply { Reply: not null } or DeleteKeys { Keys: not null } or DiscardUnackedPops,
         };
 
     /// <inheritdoc/>
@@ -55,7 +55,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         }
         catch (WorkLimitException limit)
         {
-            string subject = client?.Parts is null ? "ERR the command" : "EXECABORT the transaction";
+            string subject = client?.QueuedCommands is null ? "ERR the command" : "EXECABORT the transaction";
             return ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}");
         }
         catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
@@ -74,7 +74,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         task.Kind switch
         {
             TaskKind.DropTree => TreeTasks.DropTree(task, keys),
-            TaskKind.CutSubtrees => TreeTasks.CutSubtrees(task, keys),
+            TaskKind.DeleteSubtrees => TreeTasks.DeleteSubtrees(task, keys),
             TaskKind.CleanIndex => TreeTasks.CleanIndex(task, keys, pageBytes),
             _ => Requeue(task, keys, logger),
         };
@@ -137,11 +137,11 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             return false;
         }
 
-        if (command.Parts is { } parts)
+        if (command.QueuedCommands is { } queuedCommands)
         {
-            return command.Work != CommandWork.Light
+            return command.Cost != CostClass.Light
                 && command.Versions?.Length == command.Keys.Length
-                && parts.All(IsValidPart);
+                && queuedCommands.All(IsValidQueued);
         }
 
         return DataCommands.Table.Find(command.Arguments) is DataCommandSpec spec
@@ -149,19 +149,19 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             && spec.MatchesArity(command.Arguments.Length)
             && spec.Keys.CountIn(command.Arguments) == command.Keys.Length;
 
-        bool IsValidPart(Command part) =>
-            part is ImmediateReply or ClientCommand { Parts: null }
-            && IsValid(part)
-            && part.Work <= command.Work
-            && (part.IsQuery || !command.IsQuery);
+        bool IsValidQueued(Command queued) =>
+            queued is ImmediateReply or ClientCommand { QueuedCommands: null }
+            && IsValid(queued)
+            && queued.Cost <= command.Cost
+            && (queued.IsQuery || !command.IsQuery);
     }
 
     private void Dispatch(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
     {
         switch (command)
         {
-            case ClientCommand { Parts: { } parts } exec:
-                ExecuteTransaction(exec, parts, keys, reply);
+            case ClientCommand { QueuedCommands: { } queuedCommands } exec:
+                ExecuteTransaction(exec, queuedCommands, keys, reply);
                 break;
             case ClientCommand client:
                 bool isOverQuota = isQuotaEnforced && keys.IsQuotaReached && Grows(client);
@@ -174,14 +174,14 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             case DeleteKeys delete:
                 reply.Integer(delete.Keys.Count(keys.Delete));
                 break;
-            case ExtendPop extend:
+            case ExtendAckDeadline extend:
                 UnackedPops.Extend(keys, extend.Id);
                 break;
             case AckPop ack:
                 keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));
                 break;
             default:
-                reply.Raw(Encoding.UTF8.GetBytes(UnackedPops.Flush(keys, (FlushPops)command)));
+                reply.Raw(Encoding.UTF8.GetBytes(UnackedPops.Flush(keys, (DiscardUnackedPops)command)));
                 break;
         }
     }
@@ -198,10 +198,10 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         }
     }
 
-    // The keys of EXEC itself are the watched ones. As in Redis, a part that fails does not stop the others.
-    private void ExecuteTransaction(ClientCommand exec, Command[] parts, KeySpace keys, RespWriter reply)
+    // The keys of EXEC itself are the watched ones. As in Redis, a failed command does not stop the others.
+    private void ExecuteTransaction(ClientCommand exec, Command[] queuedCommands, KeySpace keys, RespWriter reply)
     {
-        if (keys.IsQuotaReached && parts.Any(Grows))
+        if (keys.IsQuotaReached && queuedCommands.Any(Grows))
         {
             throw new CommandException($"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}");
         }
@@ -213,10 +213,10 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             return;
         }
 
-        reply.Array(parts.Length);
-        foreach (Command part in parts)
+        reply.Array(queuedCommands.Length);
+        foreach (Command queued in queuedCommands)
         {
-            ExecuteOrRollBack(part, keys, reply, isQuotaEnforced: true);
+            ExecuteOrRollBack(queued, keys, reply, isQuotaEnforced: true);
         }
     }
 

@@ -11,12 +11,12 @@ namespace Diststore.Redis;
 /// <param name="flags">The script's flags.</param>
 internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, ScriptFlags flags)
 {
-    // The commands that a session evaluates for a client.
-    private static readonly CommandTable OwnCommands = new([
+    // Outside of a script, the session of the client handles these commands.
+    private static readonly CommandTable AllowedSessionCommands = new([
         new DataCommandSpec("time", 1, CommandFlags.Read, static context => context.Reply.Time(context.Keys.Now)),
         new DataCommandSpec("ping", -1, CommandFlags.Read, Ping),
         new DataCommandSpec("echo", 2, CommandFlags.Read, Ping),
-        // No disk has the writes yet.
+        // WAIT reports 0 replicas, because the script's writes are not replicated yet.
         new DataCommandSpec("wait", 3, CommandFlags.Read, static context => context.Reply.Integer(0)),
         new DataCommandSpec("select", 2, CommandFlags.Read),
     ]);
@@ -35,8 +35,8 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
     public void Execute(byte[][] arguments, RespWriter reply)
     {
         const string NotAllowed = "ERR This Redis command is not allowed from script";
-        CommandSpec? data = DataCommands.Table.Find(arguments);
-        if ((data ?? OwnCommands.Find(arguments)) is not DataCommandSpec spec)
+        CommandSpec? dataSpec = DataCommands.Table.Find(arguments);
+        if ((dataSpec ?? AllowedSessionCommands.Find(arguments)) is not DataCommandSpec spec)
         {
             bool isKnown = RefusedCommands.Contains(CommandContext.Option(arguments[0]));
             throw new CommandException(isKnown ? NotAllowed : "ERR Unknown Redis command called from script");
@@ -46,7 +46,7 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
             spec.MatchesArity(arguments.Length),
             "ERR Wrong number of args calling Redis command from script"
         );
-        if (data is null)
+        if (dataSpec is null)
         {
             Action<CommandContext> evaluate = spec.Evaluate ?? Select;
             evaluate(script with { Spec = spec, Command = new ClientCommand(arguments, Keys: []), Reply = reply });

@@ -236,10 +236,10 @@ public sealed partial class RocksStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end)
+    public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end)
     {
         ArgumentNullException.ThrowIfNull(epochs);
-        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.Align(epoch, epochs, end)));
+        return new(_committer.RunAsync(CompletionPoint.Fsynced, writer => writer.ReconcileLog(epoch, epochs, end)));
     }
 
     /// <inheritdoc/>

@@ -79,9 +79,9 @@ internal sealed class StoreWriter(
         return new AppendResult(status, State.Last);
     }
 
-    public bool Align(long epoch, EpochHistory epochs, LogPosition end)
+    public bool ReconcileLog(long epoch, EpochHistory epochs, LogPosition end)
     {
-        if (State.AlignedTo(epoch, epochs, end) is not { } next)
+        if (State.ReconciledWith(epoch, epochs, end) is not { } next)
         {
             return false;
         }

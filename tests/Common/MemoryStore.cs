@@ -131,12 +131,12 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end)
+    public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end)
     {
         ArgumentNullException.ThrowIfNull(epochs);
         lock (_gate)
         {
-            StoreState? aligned = _state.AlignedTo(epoch, epochs, end);
+            StoreState? aligned = _state.ReconciledWith(epoch, epochs, end);
             _state = aligned ?? _state;
             return new ValueTask<bool>(aligned is not null);
         }

@@ -128,6 +128,6 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
     {
         public override string[] AllKeys => ["key"];
 
-        public override CommandWork Work => CommandWork.Light;
+        public override CostClass Cost => CostClass.Light;
     }
 }

@@ -42,7 +42,7 @@ public sealed class CachedMultiGetTests
 
         _time.Advance(Bound / 2);
         MultiGetResult all = await _reads.GetManyAsync(new MultiGetRequest(["b", "c", "a"]));
-        Assert.Equal(("gateway", Forwarding.None, Bound / 2), (all.Read.Node, all.Read.Forwarding, all.Read.Age));
+        Assert.Equal(("gateway", ForwardReason.None, Bound / 2), (all.Read.Node, all.Read.ForwardReason, all.Read.Age));
         Assert.Equal(2, _requests.Count);
     }
 
@@ -169,7 +169,7 @@ public sealed class CachedMultiGetTests
 
     private static ReadResult Found(string key, int bytes = 1) =>
         key == "none"
-            ? new ReadResult(ReadOutcome.NotFound, null, "n", Forwarding: Forwarding.Miss)
+            ? new ReadResult(ReadOutcome.NotFound, null, "n", ForwardReason: ForwardReason.Miss)
             : new ReadResult(
                 ReadOutcome.Found,
                 new Entry(key, new byte[bytes], null, Point(9), key == "posted" ? DateTimeOffset.MaxValue : null),

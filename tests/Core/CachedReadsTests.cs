@@ -46,7 +46,7 @@ public sealed class CachedReadsTests : IDisposable
         Assert.Equal("a", first.Node);
         _time.Advance(Bound / 2);
         ReadResult second = await _reads.GetAsync("key", default);
-        Assert.Equal(("gateway", Bound / 2, Forwarding.None), (second.Node, second.Age, second.Forwarding));
+        Assert.Equal(("gateway", Bound / 2, ForwardReason.None), (second.Node, second.Age, second.ForwardReason));
         Assert.Single(_requests);
     }
 
@@ -216,7 +216,7 @@ public sealed class CachedReadsTests : IDisposable
             ReadOutcome.Found,
             Value(sequence),
             "a",
-            Forwarding: Forwarding.Miss,
+            ForwardReason: ForwardReason.Miss,
             Origin: new Origin(Timeline, Point(10))
         );
 

@@ -80,7 +80,9 @@ public sealed class CrowdTests : IAsyncLifetime
 
         // Requests without a slot in time report a busy primary, not a missing one.
         WatchReply[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxReads)).WaitAsync(Deadline);
-        Assert.All(busy, static reply => Assert.Equal((true, false, null), (reply.IsBusy, reply.IsGone, reply.Page)));
+        Assert.All(busy, static reply =>
+            Assert.Equal((true, false, null), (reply.IsBusy, reply.HasResumeTokenExpired, reply.Page))
+        );
         Assert.Equal(
             ChangesOutcome.Busy,
             (await _node.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Outcome

@@ -97,8 +97,8 @@ internal sealed class FailingStore : IStore
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
         WriteAsync(() => _inner.AppendAsync(epoch, batch));
 
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
-        WriteAsync(() => _inner.AlignAsync(epoch, epochs, end));
+    public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
+        WriteAsync(() => _inner.ReconcileLogAsync(epoch, epochs, end));
 
     public ValueTask<StoreState> ApplyAsync(LogPosition commit) => WriteAsync(() => _inner.ApplyAsync(commit));
 

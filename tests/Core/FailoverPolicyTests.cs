@@ -443,7 +443,7 @@ public sealed class FailoverPolicyTests
                         Holding(A),
                         Holding(B) with
                         {
-                            Learner = new LearnerReport(1, WasFullySynced: false, IsFullSync: true, IsStreaming: false),
+                            Learner = new LearnerReport(1, HasCaughtUp: false, IsFullSync: true, IsStreaming: false),
                         },
                         Ping(C),
                     ],
@@ -879,7 +879,7 @@ public sealed class FailoverPolicyTests
     private static PingReply Pulling(MasterId id, int pages, bool fully = false) =>
         Ping(id) with
         {
-            Learner = new LearnerReport(pages, WasFullySynced: false, IsFullSync: fully, IsStreaming: false),
+            Learner = new LearnerReport(pages, HasCaughtUp: false, IsFullSync: fully, IsStreaming: false),
         };
 
     // Its store misses only the changes after sequence 30.

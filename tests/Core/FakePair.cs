@@ -101,7 +101,9 @@ internal sealed class FakePair : ITransport
                 nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
                 nameof(IPeer.FindInLogAsync) => Task.FromResult(new LogReply(LogPresence.Contained, null)),
                 nameof(IPeer.WriteOnPrimaryAsync) => Answer(args, Pair!.OnWrite),
-                nameof(IPeer.AlignAsync) => Task.FromResult(new ReplicateReply(((AlignRequest)args![0]!).End)),
+                nameof(IPeer.ReconcileLogAsync) => Task.FromResult(
+                    new ReplicateReply(((ReconcileLogRequest)args![0]!).End)
+                ),
                 nameof(IPeer.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
                 _ => throw new NotSupportedException(targetMethod.Name),
             };

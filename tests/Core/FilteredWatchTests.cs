@@ -118,11 +118,11 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         ChangeFilter filter = ChangeFilter.OfPrefix("z");
 
         // Beyond the end of a finished epoch.
-        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).IsGone);
-        Assert.True((await WatchAsync(new LogPosition(Epoch + 1000, 1), filter)).IsGone); // no primary had that epoch
-        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).IsGone); // not of this timeline
+        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).HasResumeTokenExpired);
+        Assert.True((await WatchAsync(new LogPosition(Epoch + 1000, 1), filter)).HasResumeTokenExpired); // no primary had that epoch
+        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).HasResumeTokenExpired); // not of this timeline
         WatchReply ahead = await WatchAsync(At(1000), filter);
-        Assert.Equal((false, 0), (ahead.IsGone, ahead.Page!.Count));
+        Assert.Equal((false, 0), (ahead.HasResumeTokenExpired, ahead.Page!.Count));
         Assert.Equal(ahead.Page.TokenAt(ahead.Page.Through), At(1000));
 
         // In a first pass, the resume token keeps the end of the snapshot, even on empty pages.
@@ -225,7 +225,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             }
         };
 
-        Assert.True((await WatchAsync(At(1), ChangeFilter.OfKey("a"))).IsGone);
+        Assert.True((await WatchAsync(At(1), ChangeFilter.OfKey("a"))).HasResumeTokenExpired);
     }
 
     [Fact]

@@ -84,11 +84,11 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         MultiGetResult result = await ReadAsync(default, [.. keys, "none"]);
         Assert.Equal([.. keys, null], result.Entries.Select(static entry => entry?.Key));
         // A missing key is not kept.
-        Assert.Equal((Forwarding.Miss, false), (result.Read.Forwarding, result.Read.IsStored));
+        Assert.Equal((ForwardReason.Miss, false), (result.Read.ForwardReason, result.Read.IsStored));
         Assert.Equal([16], _pair.FetchCalls);
 
         MultiGetResult held = await ReadAsync(default, keys);
-        Assert.Equal((Forwarding.None, null), (held.Read.Forwarding, held.Next));
+        Assert.Equal((ForwardReason.None, null), (held.Read.ForwardReason, held.Next));
         Assert.Equal(keys, held.Entries.Select(static entry => entry!.Key));
         Assert.Equal([16], _pair.FetchCalls);
     }
@@ -149,7 +149,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         // Like a cached entry on the node that wrote it.
         Put("a", 1, timeToLive: TimeSpan.FromHours(1), isTold: false);
         Assert.True((await _node.GetAsync("a")).IsStored);
-        Assert.Equal(Forwarding.None, (await _node.GetAsync("a")).Forwarding);
+        Assert.Equal(ForwardReason.None, (await _node.GetAsync("a")).ForwardReason);
         Put("a", 1, timeToLive: TimeSpan.FromHours(1));
         MultiGetResult result = await ReadAsync(default, "a");
         Assert.NotNull(result.Entries[0]!.ExpiresAt);
@@ -192,7 +192,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         _pair.OnSnapshot = _ => new SnapshotReply(SnapshotStatus.Read, all, "p");
         MultiGetResult result = await ReadAsync(new ReadOptions(IsStrong: true), "a", "none", "b", "c");
         Assert.Equal(all, result.Entries);
-        Assert.Equal((Forwarding.Request, OneNode.Name, null), (result.Read.Forwarding, result.Read.Node, result.Next));
+        Assert.Equal(
+            (ForwardReason.Request, OneNode.Name, null),
+            (result.Read.ForwardReason, result.Read.Node, result.Next)
+        );
 
         _pair.OnSnapshot = _ => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, "p");
         Assert.Equal(
@@ -295,7 +298,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Assert.False((await _node.GetAsync("p/1")).IsStored);
         _there.Remove("p/1");
         Assert.Equal(ReadOutcome.NotFound, (await _node.GetAsync("p/1")).Outcome);
-        Assert.Equal(Forwarding.None, (await _node.GetAsync("q")).Forwarding);
+        Assert.Equal(ForwardReason.None, (await _node.GetAsync("q")).ForwardReason);
     }
 
     [Fact]

@@ -112,9 +112,9 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
             new ChangesQuery(new LogPosition(written.Epoch + 1000, 1), TimeSpan.Zero)
         );
 
-        Assert.True(over.IsGone);
-        Assert.True(lost.IsGone); // no primary had that epoch
-        Assert.False(ahead.IsGone);
+        Assert.True(over.HasResumeTokenExpired);
+        Assert.True(lost.HasResumeTokenExpired); // no primary had that epoch
+        Assert.False(ahead.HasResumeTokenExpired);
         Assert.Empty(ahead.Page!.Entries);
     }
 

@@ -34,7 +34,7 @@ public sealed class PubSubBrokerTests : IAsyncLifetime
         _node.Start();
         return Eventually.TrueAsync(async () =>
         {
-            Task<MessageReply> empty = _node.ExchangeAsync(new MessageRequest(MessageRequestKind.Publish)).AsTask();
+            Task<MessageReply> empty = _node.CallBrokerAsync(new MessageRequest(MessageRequestKind.Publish)).AsTask();
             await Eventually.TrueAsync(() => HasEndedElseAdvance(empty));
             return (await empty).Outcome == MessageOutcome.Done;
         });
@@ -112,5 +112,5 @@ public sealed class PubSubBrokerTests : IAsyncLifetime
         SendAsync(new MessageRequest(MessageRequestKind.Publish, Messages: [message]));
 
     private Task<MessageReply> SendAsync(MessageRequest request) =>
-        _node.ExchangeOnPrimaryAsync(request).WaitAsync(Eventually.Timeout);
+        _node.CallBrokerOnPrimaryAsync(request).WaitAsync(Eventually.Timeout);
 }

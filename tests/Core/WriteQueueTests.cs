@@ -91,7 +91,7 @@ public sealed class WriteQueueTests
             longOnes++;
         }
 
-        Assert.Equal((WriteQueue.MaxLongBytes / Long) - 1, longOnes); // keys and overhead count too
+        Assert.Equal((WriteQueue.MaxLargeBytes / Long) - 1, longOnes); // keys and overhead count too
         int shortOnes = 0;
         while (Add($"short-{shortOnes}", 1000))
         {

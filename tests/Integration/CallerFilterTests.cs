@@ -114,8 +114,15 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
                     ])
                 ),
             () => RunAsync(get with { Scope = new KeyScope(Database: 0, AllowedPrefix: null!) }),
-            () => RunAsync(get with { Parts = [get], Versions = [] }),
-            () => RunAsync(get with { Keys = [], Parts = [get with { Flags = get.Flags | CommandFlags.Script }] }),
+            () => RunAsync(get with { QueuedCommands = [get], Versions = [] }),
+            () =>
+                RunAsync(
+                    get with
+                    {
+                        Keys = [],
+                        QueuedCommands = [get with { Flags = get.Flags | CommandFlags.Script }],
+                    }
+                ),
             () =>
                 node.WriteAsync(
                     new CommandRequest(

@@ -62,7 +62,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 
         // A gateway sends these only if a client is slow, or is lost before it has its reply.
         var requeue = new CommandRequest([
-            [new ExtendPop("unknown"), UnackedPops.RequeueNow("unknown")],
+            [new ExtendAckDeadline("unknown"), UnackedPops.RequeueNow("unknown")],
         ]);
         WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
         Assert.Equal(WriteOutcome.Done, requeued.Outcome);
@@ -81,7 +81,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         {
             IEnumerable<Command> parts = request
                 .Commands.OfType<ClientCommand>()
-                .SelectMany(static command => command.Parts ?? []);
+                .SelectMany(static command => command.QueuedCommands ?? []);
             foreach (Command command in request.Commands.Concat(parts))
             {
                 _arrived.Add(command.GetType());

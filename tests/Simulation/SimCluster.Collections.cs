@@ -13,7 +13,7 @@ internal sealed partial class SimCluster
         get
         {
             int paged = _applied.Keys.Where(SystemKeys.IsPage).DistinctBy(static key => key.Split('/')[0]).Count();
-            return (paged, Count(TaskKind.DropTree), Count(TaskKind.CutSubtrees), Count(TaskKind.CleanIndex));
+            return (paged, Count(TaskKind.DropTree), Count(TaskKind.DeleteSubtrees), Count(TaskKind.CleanIndex));
 
             int Count(TaskKind kind) => _applied.Keys.Count(key => SystemKeys.TaskKindOf(key) == kind);
         }

@@ -114,7 +114,7 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
         pump.Schedule(_latency, () => ReceiveAtClient(request, reply, acknowledgement));
 
         long began = _attemptBegan;
-        await Session.LastPop;
+        await Session.LastPopAck;
         if (pump.Now - began > SlowTime.Ticks)
         {
             port.SlowUntil = pump.Now;

@@ -29,9 +29,9 @@ internal sealed class SimQueryCounter(ICommandEngine engine, AppliedLog applied)
         CommandResult result = engine.Execute(command, keys);
         if (result.Status == CommandStatus.TooCostly)
         {
-            TooCostlyForBatches += keys.QueryTime is null ? 1 : 0;
+            TooCostlyForBatches += keys.QueryTimeLimit is null ? 1 : 0;
         }
-        else if (keys.QueryTime is null)
+        else if (keys.QueryTimeLimit is null)
         {
             InBatches += command.IsQuery ? 1 : 0;
         }

@@ -158,7 +158,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         (long began, long value) = (pump.Now, ++_values << 32);
         string[] replies = await SendAsync(
             session,
-            $"SET {key} {new string('x', Write.LongWriteBytes + 1)} GET",
+            $"SET {key} {new string('x', Write.LargeWriteBytes + 1)} GET",
             $"GETDEL {key}", // a long reply, which the sender confirms
             $"SET {key} {value}",
             $"GET {key}"

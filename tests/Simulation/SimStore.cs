@@ -76,8 +76,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
         EnqueueAsync(store => store.AppendAsync(epoch, batch));
 
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
-        EnqueueAsync(store => store.AlignAsync(epoch, epochs, end));
+    public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
+        EnqueueAsync(store => store.ReconcileLogAsync(epoch, epochs, end));
 
     public ValueTask<StoreState> ApplyAsync(LogPosition commit) =>
         EnqueueAsync(

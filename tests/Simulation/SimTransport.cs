@@ -75,7 +75,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => CallAsync(p => p.ReplicateAsync(request));
 
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) => CallAsync(p => p.AlignAsync(request));
+    public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) =>
+        CallAsync(p => p.ReconcileLogAsync(request));
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => CallAsync(p => p.ConfirmEpochAsync(request));
 
@@ -125,8 +126,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
         CallAsync(p => p.PollOnPrimaryAsync(request));
 
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
-        CallAsync(p => p.ExchangeOnPrimaryAsync(request));
+    public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
+        CallAsync(p => p.CallBrokerOnPrimaryAsync(request));
 
     public Task<WatchReply> WatchAsync(ChangesQuery query) => CallAsync(p => p.WatchAsync(query));
 

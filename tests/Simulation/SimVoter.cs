@@ -132,7 +132,7 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
     private sealed class Proxy(SimNetwork network, SimHost self, string address) : IVoter
     {
-        public Task<VoterInfo> DescribeAsync(Guid asking) => CallAsync(v => v.DescribeAsync(asking));
+        public Task<VoterInfo> DescribeAsync(Guid askingVoterId) => CallAsync(v => v.DescribeAsync(askingVoterId));
 
         public Task<VoterInfo> ProbeAsync(Guid voter) => CallAsync(v => v.ProbeAsync(voter));
 

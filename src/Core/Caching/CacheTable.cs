@@ -45,7 +45,7 @@ internal sealed class CacheTable
         get
         {
             long now = _time.GetTimestamp();
-            return _entries.Slots.Where(cached => now < cached.ExpiresAt).Select(static cached => cached.Entry.Key);
+            return _entries.Slots.Where(cached => now < cached.CachedUntil).Select(static cached => cached.Entry.Key);
         }
     }
 
@@ -54,7 +54,7 @@ internal sealed class CacheTable
     /// protect the entry from eviction. Thread-safe.
     /// </summary>
     public bool Contains(string key) =>
-        _entries.TryGet(key, out CachedEntry? cached) && _time.GetTimestamp() < cached.ExpiresAt;
+        _entries.TryGet(key, out CachedEntry? cached) && _time.GetTimestamp() < cached.CachedUntil;
 
     /// <summary>
     /// Finds an entry that has not expired, and its remaining time to live: <see langword="null"/> if the entry does
@@ -70,7 +70,7 @@ internal sealed class CacheTable
         }
 
         long now = _time.GetTimestamp();
-        if (now >= cached.ExpiresAt)
+        if (now >= cached.CachedUntil)
         {
             return false;
         }
@@ -130,7 +130,7 @@ internal sealed class CacheTable
     public void DropExpired()
     {
         long now = _time.GetTimestamp();
-        while (_entries.Oldest is { } oldest && oldest.ExpiresAt <= now)
+        while (_entries.Oldest is { } oldest && oldest.CachedUntil <= now)
         {
             _entries.Remove(oldest.Entry.Key);
         }
@@ -160,10 +160,10 @@ internal sealed class CacheTable
     private long ToTimestampUnits(TimeSpan span) =>
         (long)Math.Min(span.TotalSeconds * _time.TimestampFrequency, long.MaxValue / 2.0);
 
-    private sealed class CachedEntry(Entry entry, long expiresAt, long entryExpiresAt) : SieveSlot(entry)
+    private sealed class CachedEntry(Entry entry, long cachedUntil, long entryExpiresAt) : SieveSlot(entry)
     {
         // The timestamp of this process from which the entry is no longer served. Never later than EntryExpiresAt.
-        public readonly long ExpiresAt = expiresAt;
+        public readonly long CachedUntil = cachedUntil;
 
         // The timestamp of this process at which the entry itself expires, or Never. The similar Entry.ExpiresAt is a
         // time on the primary's clock, and cannot be used here.

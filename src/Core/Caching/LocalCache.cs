@@ -259,7 +259,7 @@ internal sealed class LocalCache
             return false;
         }
 
-        // A delete leaves no value, and only the masters know the result of a touch or an addition.
+        // A delete leaves no value, and only the masters know the result of a change of the expiry or of an increment.
         if (write.Kind != WriteKind.PutOrDelete || write.Value is null)
         {
             return false;

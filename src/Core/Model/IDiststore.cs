@@ -109,7 +109,7 @@ public interface INodeAccess
     /// </summary>
     ValueTask EndBackupAsync(string node, Guid id);
 
-    /// <summary>Returns the view, the live nodes and their state.</summary>
+    /// <summary>Returns the epoch and its masters, the live nodes and their state.</summary>
     ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default);
 
     /// <summary>Makes a master hand its role to another node.</summary>
@@ -127,8 +127,8 @@ public interface INodeAccess
     );
 
     /// <summary>
-    /// Announces that a master will stop briefly. If the master stops within <paramref name="time"/>, it gets a restart
-    /// grace. The time may be at most a day. A time of zero ends the maintenance.
+    /// Announces that a master will stop briefly. If the master stops within <paramref name="time"/>, no other node
+    /// replaces it for as long. The time may be at most a day. A time of zero ends the maintenance.
     /// </summary>
     ValueTask<RoleResult> StartMaintenanceAsync(
         string node,

@@ -38,7 +38,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private const string StoppedMessage = ActiveRequests.StoppedMessage;
 
-    // After this time without a primary, the node sends the clients of Sentinel to other nodes.
+    // After this time without a primary, the node reports the master as down to Redis Sentinel clients.
     private static readonly TimeSpan MaxTimeWithoutPrimary = TimeSpan.FromSeconds(3);
 
     // The parts of the node. Use a part only on the node's scheduler, unless the part or the used member is marked as
@@ -54,14 +54,14 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     private readonly ClusterObserver _observer;
     private readonly FetchHandler _fetchHandler;
     private readonly ReadDispatcher _reads; // thread-safe
-    private readonly ScanPath _scanPath;
+    private readonly QueryPath _queryPath;
     private readonly SnapshotPath _snapshotPath; // thread-safe
     private readonly WritePath _writes;
     private readonly PrefixDeletes _prefixDeletes;
     private readonly BackupSessions _backups;
     private readonly PeriodicCleanup _cleanup;
     private readonly VersionReader _versionReader;
-    private readonly MutualRepair _repair;
+    private readonly DamagedStoreRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
     private readonly PubSubBroker _broker;
     private readonly NamedNodeRouter _namedNodeRouter; // thread-safe
@@ -111,7 +111,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         var cache = new LocalCache(settings.LocalCacheMaxBytes, NodeSettings.LocalCacheTimeToLive, time);
 
         // Some parts need a part that is created later. They get a callback, which runs only after this constructor.
-        _localOnlyEntries = new LocalOnlyEntries(_context) { OnReportNeeded = PollSoon };
+        _localOnlyEntries = new LocalOnlyEntries(_context) { RequestPoll = PollSoon };
         _roleManager = new RoleManager(_context, cache, _localOnlyEntries, channel.SendInvalidation)
         {
             OnViewEntered = OnViewEntered,
@@ -131,7 +131,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         _fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
         var readPath = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
-        _scanPath = new ScanPath(_context, _roleManager, locator, _observer);
+        _queryPath = new QueryPath(_context, _roleManager, locator, _observer);
         var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
         _snapshotPath = new SnapshotPath(_context, _roleManager, locator, _activeRequests);
         var multiGet = new MultiGet(Name, multiGetLimiter);
@@ -149,7 +149,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         _backups = new BackupSessions(_context);
         _cleanup = new PeriodicCleanup(_context, _roleManager, cache);
         _versionReader = new VersionReader(_context, cache);
-        _repair = new MutualRepair(_context, _roleManager.Views, _observer, _versionReader);
+        _repair = new DamagedStoreRepair(_context, _roleManager.Views, _observer, _versionReader);
         _writes = new WritePath(_context, _roleManager, locator, _observer);
         _prefixDeletes = new PrefixDeletes(_context, _roleManager, locator, _observer, _poller, _writes.AnswerTimeout);
         _namedNodeRouter = new NamedNodeRouter(_context, this, _writes.AnswerTimeout);
@@ -192,8 +192,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
                 return "its data is on a different timeline from the masters' view; an operator must force an election";
             }
 
-            // If the node were ready before its voter counts, a rolling restart could stop the second voter. If the
-            // majority is lost already, the node stays ready for reads.
+            // If the node were ready before its voter votes again, a rolling restart could stop a second voter. If
+            // the majority is lost already, the node stays ready for reads.
             return Availability.IsRegistryReachable ? _context.Settings.VoterProblem() : null;
         }
     }
@@ -266,7 +266,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         PingReply[] others = [.. _observer.LastReplies.Where(reply => reply.Id.Name != Name)];
         bool isRelayed = _context.Relay?.Primary == primary;
 
-        // Polls notice a loss soonest. But they also fail if the primary is only slow, so pings must fail too.
+        // Polls notice a lost primary first. But they also fail if the primary is only slow, so pings must fail too.
         bool isSilent = _observer.IsPrimarySilentFor(MaxTimeWithoutPrimary) || _observer.IsIsolated;
         return new RedisLocations(
             HasView: primary is not null,
@@ -298,7 +298,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     /// <inheritdoc/>
     public ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
         ServeAsync(
-            () => _scanPath.QueryAsync(request),
+            () => _queryPath.QueryAsync(request),
             new QueryResult(Pipelines: null, StoppedMessage),
             CancellationToken.None
         );
@@ -320,18 +320,18 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         ListResult whenStopped = ListResult.Unavailable(Name, StoppedMessage);
-        return ServeAsync(() => _scanPath.ListAsync(query, cancellationToken), whenStopped, cancellationToken);
+        return ServeAsync(() => _queryPath.ListAsync(query, cancellationToken), whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
     public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
     {
         var whenStopped = new ChangesResult(ChangesOutcome.Unavailable, [], Name, StoppedMessage);
-        return ServeAsync(() => _scanPath.ReadChangesAsync(query, cancellationToken), whenStopped, cancellationToken);
+        return ServeAsync(() => _queryPath.ReadChangesAsync(query, cancellationToken), whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
-    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request)
+    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request)
     {
         var whenStopped = new MessageReply(MessageOutcome.Unknown);
         return ServeAsync(() => _broker.SendAsync(request), whenStopped, CancellationToken.None);
@@ -341,7 +341,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default)
     {
         var whenStopped = new BackupStart(BackupOutcome.Unavailable, Name, Guid.Empty);
-        return ServeAsync(_scanPath.StartBackupAsync, whenStopped, cancellationToken);
+        return ServeAsync(_queryPath.StartBackupAsync, whenStopped, cancellationToken);
     }
 
     /// <inheritdoc/>
@@ -476,8 +476,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
     /// <inheritdoc/>
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) =>
-        _context.OnSchedulerAsync(() => _roleManager.Replication.AlignAsync(request));
+    public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) =>
+        _context.OnSchedulerAsync(() => _roleManager.Replication.ReconcileLogAsync(request));
 
     /// <inheritdoc/>
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) =>
@@ -586,14 +586,14 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         AsPrimaryAsync(primary => primary.Queries.RunAsync(request), static _ => null);
 
     /// <inheritdoc/>
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
+    public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
         _context.OnSchedulerAsync(() => _broker.HandleAsync(request));
 
     /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
         AsPrimaryAsync(
             primary => primary.Watchers.WatchAsync(query),
-            newestView => new WatchReply(Page: null, IsGone: false, newestView)
+            newestView => new WatchReply(Page: null, HasResumeTokenExpired: false, newestView)
         );
 
     /// <inheritdoc/>

@@ -27,7 +27,7 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
 
     // The node serves either its local cache or its store. Returns the sequence through which the served data has all
     // changes.
-    private long FollowedSequence()
+    private long ServedThroughSequence()
     {
         if (roleManager.ReadSource.Kind == ReadSourceKind.LocalCache)
         {
@@ -63,7 +63,7 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
             "diststore.sequence.followed",
             unit: null,
             "The last sequence of the primary's changes that the node has.",
-            () => FollowedSequence()
+            () => ServedThroughSequence()
         );
         AddGauge(
             "diststore.sequence.verified",

@@ -10,8 +10,8 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
 {
     private static readonly TimeSpan MaxCleanupPeriod = TimeSpan.FromMinutes(1);
 
-    // The primary refuses new idempotency records if the store holds too many. An expired record takes up a place until
-    // it is purged, so the purge runs often.
+    // The primary refuses new idempotency records if the store holds too many. An expired record counts toward that
+    // limit until it is purged, so the purge runs often.
     private static readonly TimeSpan IdempotencyPurgePeriod = TimeSpan.FromSeconds(2);
 
     // A learner still needs the tombstones after this sequence; long.MaxValue if no learner needs any.
@@ -52,15 +52,15 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     /// </summary>
     public async Task CollectTombstonesAsync()
     {
-        DateTimeOffset orderedBefore = context.UtcNow - context.Settings.TombstoneRetention;
+        DateTimeOffset deletedBefore = context.UtcNow - context.Settings.TombstoneRetention;
         await RemoveInStepsAsync(() =>
-            context.Store.CollectTombstonesAsync(orderedBefore, LearnerNeedsTombstonesAfter)
+            context.Store.CollectTombstonesAsync(deletedBefore, LearnerNeedsTombstonesAfter)
         );
         if (LearnerNeedsTombstonesAfter != long.MaxValue)
         {
-            DateTimeOffset orderedBeforeDespiteLearner = orderedBefore - context.Settings.SyncRetention;
+            DateTimeOffset deletedBeforeDespiteLearner = deletedBefore - context.Settings.SyncRetention;
             await RemoveInStepsAsync(() =>
-                context.Store.CollectTombstonesAsync(orderedBeforeDespiteLearner, keepFrom: long.MaxValue)
+                context.Store.CollectTombstonesAsync(deletedBeforeDespiteLearner, keepFrom: long.MaxValue)
             );
         }
     }

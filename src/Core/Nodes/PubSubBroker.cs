@@ -7,7 +7,7 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Passes each published message to all processes that have subscribers, in the same order for
+/// Delivers each published message to all processes that have subscribers, in the same order for
 /// all. Only the broker of the primary does this. Each process with subscribers opens a session there, and polls it for
 /// messages. Each poll also confirms the messages of the previous reply. A process gets every message once, or the
 /// outcome <see cref="MessageOutcome.Gap"/> if its session is closed. Node scheduler only.
@@ -52,7 +52,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
     private Delivery _lastDelivery = new([]); // sessions confirm in order, so this one is confirmed last
 
     /// <summary>
-    /// Closes all sessions if this node is not the primary. Another primary may have passed messages on meanwhile.
+    /// Closes all sessions if this node is not the primary. Another primary may have delivered messages meanwhile.
     /// </summary>
     public void OnViewEntered()
     {
@@ -63,9 +63,9 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
     }
 
     /// <summary>
-    /// Passes on the messages of a committed batch. They cannot be refused any more. So if they have no room, all
-    /// sessions are closed, which tells the subscribers that they have missed messages. Returns false if there is no
-    /// session.
+    /// Delivers the messages of a committed batch. They cannot be refused any more. So if they would exceed
+    /// <see cref="MaxBytes"/>, all sessions are closed, which tells the subscribers that they have missed messages.
+    /// Returns false if there is no session.
     /// </summary>
     public bool OnCommitted(Message[] messages)
     {
@@ -76,7 +76,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
             CloseAll();
         }
 
-        PassToSessions(delivery);
+        EnqueueForSessions(delivery);
         return _sessions.Count > 0;
     }
 
@@ -101,7 +101,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         try
         {
             // A primary that is cut off must refuse. Otherwise its subscribers would stay connected, and would miss the
-            // messages that the new primary passes on.
+            // messages that the new primary delivers.
             if (roleManager.Primary is not { } primary || !await primary.Verifier.IsCurrentAsync(MaxSilence))
             {
                 return new MessageReply(MessageOutcome.Unavailable, View: roleManager.Views.Newest);
@@ -148,10 +148,10 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         else
         {
             TimeSpan timeout = PublishWait + context.Settings.ReplyTimeout;
-            reply = await context.CallAsync(view.Primary.Name, peer => peer.ExchangeOnPrimaryAsync(request), timeout);
+            reply = await context.CallAsync(view.Primary.Name, peer => peer.CallBrokerOnPrimaryAsync(request), timeout);
         }
 
-        // Without a reply, the primary may have passed the messages on. A second attempt could deliver them twice.
+        // Without a reply, the primary may have delivered the messages. A second attempt could deliver them twice.
         if (reply is null && !request.IsRepeatable)
         {
             locator.OnPrimaryFailed(view, repliedView: null);
@@ -208,7 +208,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         }
 
         CloseSilentSessions();
-        PassToSessions(delivery);
+        EnqueueForSessions(delivery);
         await WaitForSessionsAsync(delivery);
         return Done with { Receivers = [.. delivery.Receivers] };
     }
@@ -224,7 +224,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         }
     }
 
-    private void PassToSessions(Delivery delivery)
+    private void EnqueueForSessions(Delivery delivery)
     {
         if (delivery.Messages.Length > 0 && _sessions.Count > 0)
         {

@@ -10,11 +10,11 @@ namespace Diststore.Core.Paxos;
 public interface IVoter
 {
     /// <summary>Returns the ids of this process, and the voters that it knows.</summary>
-    /// <param name="asking">
+    /// <param name="askingVoterId">
     /// The id of the voter that asks. The reply has the write count that this process remembers for that voter. Pass an
     /// empty id if that count is not needed.
     /// </param>
-    Task<VoterInfo> DescribeAsync(Guid asking);
+    Task<VoterInfo> DescribeAsync(Guid askingVoterId);
 
     /// <summary>Calls <see cref="DescribeAsync"/> at another voter, at the address that this process knows.</summary>
     /// <exception cref="MetadataUnavailableException">That voter is unknown, or does not answer.</exception>

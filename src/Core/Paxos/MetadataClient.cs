@@ -45,8 +45,8 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     }
 
     /// <summary>
-    /// Returns each member's latest <see cref="IAmAlive"/>. Asks all voters, and waits for a majority if one answers,
-    /// because a voter that has just started has no reports yet.
+    /// Returns each member's latest <see cref="IAmAlive"/>. Asks all voters, and waits for a majority, because a voter
+    /// that has just started has no reports yet. If no majority answers, one reply is enough.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
     public async Task<IAmAliveTable> GetIAmAliveTableAsync()

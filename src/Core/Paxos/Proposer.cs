@@ -90,7 +90,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
 
             if (context.Time.GetElapsedTime(began) + pause > Timeout)
             {
-                // The caller's change has succeeded, and only the last steps of a change of the voters are open. A
+                // The caller's change has succeeded, and only the last steps of a change of the voters remain. A
                 // later round completes them.
                 if (change.Chosen is { } chosen)
                 {
@@ -147,11 +147,11 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
         bool isChosenAlready = ReferenceEquals(next, newest) && IsChosen(asked, promises);
         if (!isChosenAlready)
         {
-            IReadOnlyDictionary<Guid, long> counts = ownVoter.WriteCountsOf(next.Voters);
+            IReadOnlyDictionary<Guid, long> writeCounts = ownVoter.WriteCountsOf(next.Voters);
             var allCallsEnded = new TaskCompletionSource();
             VoterReply[] accepted = await AskAsync(
                 asked,
-                (voter, id) => voter.AcceptAsync(id, ballot, next, counts),
+                (voter, id) => voter.AcceptAsync(id, ballot, next, writeCounts),
                 allCallsEnded
             );
             if (!HasMajority(asked, accepted))
@@ -159,7 +159,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
                 return false;
             }
 
-            _ = SendCountsAsync(asked, next.Voters, allCallsEnded.Task);
+            _ = SendWriteCountsAsync(asked, next.Voters, allCallsEnded.Task);
         }
 
         // A failure to write this process' own state is ignored, because a majority has stored the value.
@@ -171,11 +171,11 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     // Sends the voters each other's write counts (how often each has written its state to disk) after a change. With
     // these counts, Voter.TryStartVotingOnceAsync detects a disk that was restored to a state before this change. The
     // change does not wait for this method.
-    private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task allCallsEnded)
+    private async Task SendWriteCountsAsync(VoterSet asked, VoterSet next, Task allCallsEnded)
     {
         await allCallsEnded;
-        IReadOnlyDictionary<Guid, long> counts = ownVoter.WriteCountsOf(next);
-        await AskAsync(asked, (voter, id) => voter.SaveWriteCountsAsync(id, counts));
+        IReadOnlyDictionary<Guid, long> writeCounts = ownVoter.WriteCountsOf(next);
+        await AskAsync(asked, (voter, id) => voter.SaveWriteCountsAsync(id, writeCounts));
     }
 
     public void OnContact(VoterId voter, bool hasAnswered)
@@ -199,15 +199,15 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     /// older generation of the metadata. A generation begins when an operator starts the metadata anew. If a reply has
     /// a newer generation than this process, this process discards its own metadata and joins the newer generation.
     /// </summary>
-    public async Task<VoterInfo?[]> DescribeAllAsync(Guid asking)
+    public async Task<VoterInfo?[]> DescribeAllAsync(Guid askingVoterId)
     {
         string[] addresses = [.. context.Listed.Union(AddressesIn(ownVoter.NewestKnown))];
-        VoterInfo?[] replies = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, asking)));
+        VoterInfo?[] replies = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, askingVoterId)));
         string[] furtherAddresses = [.. AddressesIn(FindNewestVoters(replies)).Except(addresses)];
         if (furtherAddresses.Length > 0)
         {
             VoterInfo?[] furtherReplies = await Task.WhenAll(
-                furtherAddresses.Select(address => DescribeAsync(address, asking))
+                furtherAddresses.Select(address => DescribeAsync(address, askingVoterId))
             );
             replies = [.. replies, .. furtherReplies];
             addresses = [.. addresses, .. furtherAddresses];
@@ -247,7 +247,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     /// Returns whether an address leads to this process: this process listens at the address, or answered there in the
     /// last <see cref="DescribeAllAsync"/>.
     /// </summary>
-    public bool LeadsHere(string address) =>
+    public bool IsAddressOfThisProcess(string address) =>
         address == context.Address || _infoByAddress.GetValueOrDefault(address)?.Incarnation == Incarnation;
 
     /// <summary>
@@ -260,7 +260,7 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
     /// </param>
     public string FindAddress(VoterId? slot)
     {
-        if (context.Listed.FirstOrDefault(LeadsHere) is { } listed)
+        if (context.Listed.FirstOrDefault(IsAddressOfThisProcess) is { } listed)
         {
             return listed;
         }
@@ -270,10 +270,10 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
             return context.Address;
         }
 
-        // If the slot's address is a host name from the settings, that name is kept even if it does not lead here,
-        // because DNS may not resolve the name to this process yet.
+        // If the slot's address is a host name from the settings, that name is kept even if it does not reach this
+        // process, because DNS may not be updated yet.
         bool isListedHostName = context.Listed.Contains(slot.Address) && !IPEndPoint.TryParse(slot.Address, out _);
-        return LeadsHere(slot.Address) || isListedHostName ? slot.Address : context.Address;
+        return IsAddressOfThisProcess(slot.Address) || isListedHostName ? slot.Address : context.Address;
     }
 
     /// <summary>Returns the address at which a voter answers. Thread-safe.</summary>
@@ -288,8 +288,8 @@ internal sealed class Proposer(VoterContext context, Voter ownVoter)
             .MaxBy(static known => known.Ballot);
 
     /// <summary>Asks the process at an address for its ids. Returns null if it does not answer.</summary>
-    public Task<VoterInfo?> DescribeAsync(string address, Guid asking) =>
-        CallOrNullAsync(() => VoterAt(address).DescribeAsync(asking));
+    public Task<VoterInfo?> DescribeAsync(string address, Guid askingVoterId) =>
+        CallOrNullAsync(() => VoterAt(address).DescribeAsync(askingVoterId));
 
     /// <summary>Returns whether another voter answers, but does not find this process when it calls back.</summary>
     public async Task<bool> CannotCallBackAsync(VoterId other, Guid ownId)

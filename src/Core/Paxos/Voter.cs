@@ -13,7 +13,7 @@ namespace Diststore.Core.Paxos;
 /// <param name="Transport">Connects to the others.</param>
 /// <param name="Storage">Keeps the state.</param>
 /// <param name="Time">The clock.</param>
-/// <param name="Random">The source of ids and pauses.</param>
+/// <param name="Random">The random number generator, for ids and retry delays.</param>
 /// <param name="Log">The log.</param>
 public sealed record VoterContext(
     string Address,
@@ -181,7 +181,7 @@ public sealed partial class Voter : IVoter
             }
         }
 
-        slot ??= voters.Members.FirstOrDefault(voter => _proposer.LeadsHere(voter.Address));
+        slot ??= voters.Members.FirstOrDefault(voter => _proposer.IsAddressOfThisProcess(voter.Address));
         var own = new VoterId(_proposer.FindAddress(slot), Id);
         // Without a slot, this process is not one of the voters, so there is nothing to update.
         if (slot is null || slot == own)
@@ -203,7 +203,7 @@ public sealed partial class Voter : IVoter
 
     /// <summary>
     /// Returns the voters that answer, but cannot call this voter back by its host name. That happens after a move,
-    /// while DNS still gives the former address. For those voters, this one does not count.
+    /// while DNS still gives the former address. Those voters cannot get this voter's vote.
     /// </summary>
     public async Task<VoterId[]> FindVotersThatCannotCallBackAsync()
     {
@@ -215,8 +215,10 @@ public sealed partial class Voter : IVoter
         }
 
         VoterId[] others = [.. members.Where(voter => voter != own)];
-        bool[] misses = await Task.WhenAll(others.Select(other => _proposer.CannotCallBackAsync(other, own.Id)));
-        return [.. others.Where((_, i) => misses[i])];
+        bool[] cannotCallBack = await Task.WhenAll(
+            others.Select(other => _proposer.CannotCallBackAsync(other, own.Id))
+        );
+        return [.. others.Where((_, i) => cannotCallBack[i])];
     }
 
     /// <inheritdoc/>
@@ -228,12 +230,12 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public async Task<VoterInfo> DescribeAsync(Guid asking)
+    public async Task<VoterInfo> DescribeAsync(Guid askingVoterId)
     {
         // The caller may put this voter's id into the first voter set (Proposer.FindVotersAsync), so the id has to be
         // on disk.
         await SaveAsync();
-        if (Known?.Voters.Members.FirstOrDefault(voter => voter.Id == asking) is { } askingVoter)
+        if (Known?.Voters.Members.FirstOrDefault(voter => voter.Id == askingVoterId) is { } askingVoter)
         {
             _proposer.OnContact(askingVoter, hasAnswered: true);
         }
@@ -243,7 +245,7 @@ public sealed partial class Voter : IVoter
             _proposer.Incarnation,
             _context.Listed,
             NewestKnown,
-            _writeCounts.GetValueOrDefault(asking),
+            _writeCounts.GetValueOrDefault(askingVoterId),
             _state.Generation,
             MetadataId
         );

@@ -76,7 +76,7 @@ internal static class FailoverPolicy
     public static MasterId? PickLearner(MasterId primary, FailureDetector detector)
     {
         IEnumerable<PingReply> others = detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId);
-        return Election.PickLearner(others.Where(detector.CanLearn));
+        return Election.PickLearner(others.Where(detector.CanBecomeLearner));
     }
 
     /// <summary>Returns a restart grace for a master that stops, or null if it cannot have one.</summary>
@@ -257,10 +257,10 @@ internal static class FailoverPolicy
     {
         // The stopped master will not return in two cases: the node with its store is no longer eligible, or the node
         // with its name has another store.
-        bool isGivenUp = detector.Replies.Values.Any(reply =>
+        bool willNotReturn = detector.Replies.Values.Any(reply =>
             reply.Id.StoreId == grace.StoreId ? !reply.IsEligible : reply.Id.Name == grace.Name
         );
-        return !isGivenUp
+        return !willNotReturn
             && detector.RestartGraceAge(grace) < grace.Duration
             && CanGrantGrace(view, grace, detector, settings);
     }
@@ -302,7 +302,8 @@ internal static class FailoverPolicy
         bool CanReplaceLearner(PingReply node)
         {
             bool isMaster = node.Id.StoreId == view.Primary.StoreId || node.Id.StoreId == learner.StoreId;
-            bool isAvailable = detector.CanLearn(node) && !node.HasSteppedDown && node.HasReached(view.Primary);
+            bool isAvailable =
+                detector.CanBecomeLearner(node) && !node.HasSteppedDown && node.HasContacted(view.Primary);
             bool needsOnlyChanges =
                 node.Timeline == view.Timeline
                 && node.SyncPosition != LogPosition.Zero

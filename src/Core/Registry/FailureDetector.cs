@@ -168,12 +168,13 @@ internal sealed record FailureDetector
 
     /// <summary>
     /// Returns whether that incarnation of a master counts as alive. A master that has missed a ping or two still does.
-    /// In the first <see cref="MissedPingsLimit"/> rounds of an activation, so does a member that has not replied yet.
+    /// In the first <see cref="MissedPingsLimit"/> rounds of an activation, so does a live node that has not replied
+    /// yet.
     /// </summary>
     public bool IsAlive(MasterId master) =>
         Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat)
             ? heartbeat.Reply.Id == master
-            : IsUndecided(master.Name);
+            : IsTooEarlyToCountAsLost(master.Name);
 
     /// <summary>
     /// Returns whether any incarnation of the node has replied to one of the last few pings. Unlike
@@ -192,16 +193,16 @@ internal sealed record FailureDetector
         Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == master.StoreId);
 
     /// <summary>Returns whether a node may be chosen as the learner. A node that was dropped has to wait.</summary>
-    public bool CanLearn(PingReply node)
+    public bool CanBecomeLearner(PingReply node)
     {
         bool isBackingOff = BackOffs.TryGetValue(node.Id, out TimeSpan since) && Now - since < BackOffDuration;
         return node.CanTakeRole && !isBackingOff;
     }
 
     /// <summary>
-    /// Returns whether a learner has received no page for too long, or has been fully synced for too long without being
-    /// added to the in-sync set. Progress is measured in pages, because a page that only overwrites existing keys
-    /// changes neither the key count nor the log position of the learner.
+    /// Returns whether a learner has received no page of its sync for too long, or has been caught up for too long
+    /// without being added to the in-sync set. Progress is measured in pages, because a page that only overwrites
+    /// existing keys changes neither the key count nor the log position of the learner.
     /// </summary>
     public bool HasStalled(MasterId learner)
     {
@@ -210,7 +211,7 @@ internal sealed record FailureDetector
             return false;
         }
 
-        TimeSpan waited = Progress.WasFullySynced ? Progress.SyncedFor : Progress.StalledFor;
+        TimeSpan waited = Progress.HasCaughtUp ? Progress.CaughtUpFor : Progress.StalledFor;
         return waited >= StallLimit;
     }
 
@@ -228,7 +229,7 @@ internal sealed record FailureDetector
     public TimeSpan RemainingTime(Maintenance maintenance) => maintenance.Duration - (Now - TimerOf(maintenance).Since);
 
     // True if the node is a member, and this activation has not yet run enough rounds to count it as lost.
-    private bool IsUndecided(string name) =>
+    private bool IsTooEarlyToCountAsLost(string name) =>
         Rounds < MissedPingsLimit && !IsUnreachable(name, Now) && Members.Contains(name);
 
     private ImmutableSortedDictionary<string, Heartbeat> HeartbeatsAfter(
@@ -326,30 +327,30 @@ internal sealed record FailureDetector
 /// The number of pages that the learner has fetched from the primary; -1 before the learner's first report.
 /// </param>
 /// <param name="StalledFor">The time since the learner last fetched a page.</param>
-/// <param name="WasFullySynced">Whether the learner has been fully synced at some time.</param>
-/// <param name="SyncedFor">
-/// The time for which the learner has been fully synced without being added to the in-sync set.
+/// <param name="HasCaughtUp">Whether the learner has been caught up at some time.</param>
+/// <param name="CaughtUpFor">
+/// The time for which the learner has been caught up without being added to the in-sync set.
 /// </param>
 /// <param name="UpdatedAt">The time of the latest report.</param>
 internal sealed record LearnerProgress(
     MasterId Learner,
     long PagesFetched,
     TimeSpan StalledFor,
-    bool WasFullySynced,
-    TimeSpan SyncedFor,
+    bool HasCaughtUp,
+    TimeSpan CaughtUpFor,
     TimeSpan UpdatedAt
 )
 {
     /// <summary>Stands for the report of a learner that has not started under the view yet.</summary>
     public static readonly LearnerReport NoReport = new(
         PagesFetched: 0,
-        WasFullySynced: false,
+        HasCaughtUp: false,
         IsFullSync: false,
         IsStreaming: false
     );
 
     public static LearnerProgress Start(MasterId learner, TimeSpan now) =>
-        new(learner, PagesFetched: -1, StalledFor: TimeSpan.Zero, WasFullySynced: false, SyncedFor: TimeSpan.Zero, now);
+        new(learner, PagesFetched: -1, StalledFor: TimeSpan.Zero, HasCaughtUp: false, CaughtUpFor: TimeSpan.Zero, now);
 
     public LearnerProgress After(LearnerReport report, TimeSpan now)
     {
@@ -366,8 +367,8 @@ internal sealed record LearnerProgress(
             Learner,
             report.PagesFetched,
             report.PagesFetched == PagesFetched ? StalledFor + elapsed : TimeSpan.Zero,
-            report.WasFullySynced,
-            report.WasFullySynced ? SyncedFor + elapsed : TimeSpan.Zero,
+            report.HasCaughtUp,
+            report.HasCaughtUp ? CaughtUpFor + elapsed : TimeSpan.Zero,
             now
         );
     }

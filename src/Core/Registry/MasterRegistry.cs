@@ -20,7 +20,7 @@ public sealed class MasterRegistry : IRegistry
 
     // A ping can ask the node to write to its disk before it replies. Each master gets such a ping this often, so that
     // a failed disk is noticed even without writes. A busy master notices and reports a failed disk by itself.
-    private static readonly TimeSpan WriteProofPeriod = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan DiskCheckPeriod = TimeSpan.FromSeconds(10);
 
     private readonly CheckedViewStorage _storage;
     private readonly ITransport _transport;
@@ -33,7 +33,7 @@ public sealed class MasterRegistry : IRegistry
     private readonly long _startedAt;
 
     // By node name: the time of the last successful ping with a disk write, taken when the ping was sent.
-    private readonly Dictionary<string, TimeSpan> _writeProvedAt = [];
+    private readonly Dictionary<string, TimeSpan> _diskCheckedAt = [];
 
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
@@ -275,7 +275,7 @@ public sealed class MasterRegistry : IRegistry
     {
         StoredView stored = await _storage.ReadAsync();
         string[] names = [.. _transport.Members.Where(name => !_detector.IsUnreachable(name, Now))];
-        Dictionary<string, PingReply> replies = await PingAsync(names, name => NeedsWriteProof(name, stored.View));
+        Dictionary<string, PingReply> replies = await PingAsync(names, name => NeedsDiskCheck(name, stored.View));
 
         // Without a stored view, the cluster identity comes from the replies, and they may name different identities.
         string? identityConflict = null;
@@ -291,9 +291,9 @@ public sealed class MasterRegistry : IRegistry
 
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
         _detector = _detector.After(stored, replies, _transport.Members, Now, _time.GetUtcNow());
-        foreach (string gone in _writeProvedAt.Keys.Except(_transport.Members).ToArray())
+        foreach (string gone in _diskCheckedAt.Keys.Except(_transport.Members).ToArray())
         {
-            _writeProvedAt.Remove(gone);
+            _diskCheckedAt.Remove(gone);
         }
 
         MasterView? remembered = ViewRecovery.HighestRemembered(replies.Values, stored.View);
@@ -355,8 +355,8 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // A ping with a write costs an fsync, so each master gets such a ping only once per WriteProofPeriod.
-    private bool NeedsWriteProof(string name, MasterView? view)
+    // A ping with a write costs an fsync, so each master gets such a ping only once per DiskCheckPeriod.
+    private bool NeedsDiskCheck(string name, MasterView? view)
     {
         bool isMaster = name == view?.Primary.Name || name == view?.Other?.Name;
         if (!isMaster)
@@ -364,7 +364,7 @@ public sealed class MasterRegistry : IRegistry
             return false;
         }
 
-        return !_writeProvedAt.TryGetValue(name, out TimeSpan provedAt) || Now - provedAt >= WriteProofPeriod;
+        return !_diskCheckedAt.TryGetValue(name, out TimeSpan checkedAt) || Now - checkedAt >= DiskCheckPeriod;
     }
 
     // Pings the nodes again with a disk write. Returns observations with only the replies of the nodes that could
@@ -375,7 +375,7 @@ public sealed class MasterRegistry : IRegistry
         return _detector.WithReplies(replies, _transport.Members, Now);
     }
 
-    // Elects the first masters, if all live nodes reply and none remembers a view.
+    // Elects the first masters, if all live nodes reply and none has a view in its store.
     private async Task ElectFirstAsync(string? writer)
     {
         StoredView stored = await _storage.ReadAsync();
@@ -537,7 +537,7 @@ public sealed class MasterRegistry : IRegistry
                 .WaitAsync(FailureDetector.PingTimeout, _time);
             if (write)
             {
-                _writeProvedAt[name] = sentAt;
+                _diskCheckedAt[name] = sentAt;
             }
 
             return reply;

@@ -80,7 +80,7 @@ internal static class RegistryHostSelector
         IEnumerable<PingReply> replies = detector.Replies.Values;
         return replies
             .Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
-            .Where(reply => masters.All(reply.HasReached))
+            .Where(reply => masters.All(reply.HasContacted))
             .Select(static reply => reply.Id.Name)
             .Min(StringComparer.Ordinal);
     }

@@ -20,7 +20,7 @@ internal static class ViewRecovery
     private const int RecoveryGap = MinEpochsSkipped + RandomEpochsRange + MinEpochsSkipped;
 
     /// <summary>
-    /// Returns the newest view that a node remembers, among the views of the same timeline as
+    /// Returns the newest view that a node's store has persisted, among the views of the same timeline as
     /// <paramref name="stored"/>.
     /// </summary>
     public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) =>

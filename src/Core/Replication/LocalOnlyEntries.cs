@@ -5,10 +5,10 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// The local-only entries of this node. With each poll, this node reports to the primary whether it has any. A read of
-/// a key that the masters do not have asks only the nodes that may have local-only entries. So after this node has
-/// reported "none", reads skip it for a while. A put therefore waits until no primary relies on that report any more.
-/// Otherwise a read could miss an entry whose put has completed. Node scheduler only.
+/// The local-only entries of this node, which are never replicated. With each poll, this node reports to the primary
+/// whether it has any. A read of a key that the masters do not have asks only the nodes that may have local-only
+/// entries. So after this node has reported "none", reads skip it for a while. A put therefore waits until no primary
+/// relies on that report any more. Otherwise a read could miss an entry whose put has completed. Node scheduler only.
 /// </summary>
 internal sealed class LocalOnlyEntries(NodeContext context)
 {
@@ -35,13 +35,13 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     private long? _primaryInformedAt;
 
     /// <summary>Requests a poll of the primary, which also sends a report.</summary>
-    public Action? OnReportNeeded { get; set; }
+    public Action? RequestPoll { get; set; }
 
     // A put or delete in progress counts as an entry, so that "none" is not reported during the change.
     private bool HasAny => _changesInProgress > 0 || context.State.LocalEntries > 0;
 
     // The time for which a primary relies on a report, with a margin for the difference of the clocks.
-    private TimeSpan ReportLifetime => context.Settings.LocalOnlyBound * (1 + ClockMargin);
+    private TimeSpan ReportLifetime => context.Settings.MaxLocalOnlyStaleness * (1 + ClockMargin);
 
     /// <summary>Stores an entry. When the task completes, reads on all nodes find the entry.</summary>
     public async Task<WriteResult> PutAsync(Entry entry)
@@ -144,7 +144,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     {
         if (_primaryInformedAt is null && MustWait)
         {
-            OnReportNeeded?.Invoke();
+            RequestPoll?.Invoke();
         }
 
         // The wait gets shorter once the primary is informed, so the loop checks often. Nothing extends the wait,

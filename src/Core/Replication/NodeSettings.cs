@@ -23,7 +23,9 @@ public sealed record NodeSettings
     /// </summary>
     public long DataMaxBytes { get; init; }
 
-    /// <summary>The Redis databases from which the primary evicts; never 0. Needs <see cref="DataMaxBytes"/>.</summary>
+    /// <summary>
+    /// The Redis databases from which the primary evicts keys; never database 0. Needs <see cref="DataMaxBytes"/>.
+    /// </summary>
     public IReadOnlyList<int> EvictableDatabases { get; init; } = [];
 
     /// <summary>The maximum total size of the keys and values of local-only entries on this node.</summary>
@@ -87,7 +89,7 @@ public sealed record NodeSettings
     /// <see cref="MaxStaleness"/>, but is at most one second, because a put of a local-only entry may have to wait
     /// until no reader relies on the report.
     /// </summary>
-    internal TimeSpan LocalOnlyBound => MaxStaleness < MaxLocalOnlyBound ? MaxStaleness : MaxLocalOnlyBound;
+    internal TimeSpan MaxLocalOnlyStaleness => MaxStaleness < MaxLocalOnlyBound ? MaxStaleness : MaxLocalOnlyBound;
 
     private static TimeSpan MaxLocalOnlyBound { get; } = TimeSpan.FromSeconds(1);
 
@@ -99,7 +101,7 @@ public sealed record NodeSettings
     /// </summary>
     public ICommandEngine? Commands { get; init; }
 
-    /// <summary>Evaluates the batches with heavy commands. If null, the node's scheduler does that.</summary>
+    /// <summary>Evaluates the batches whose commands may be slow. If null, the node's scheduler does that.</summary>
     public ICommandThread? CommandThread { get; init; }
 
     /// <summary>Creates a thread for queries. If null, the node's scheduler evaluates them.</summary>
@@ -122,7 +124,9 @@ public sealed record NodeSettings
     /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 
-    /// <summary>Returns why the voter of this node has not counted since its start, or null. Thread-safe.</summary>
+    /// <summary>
+    /// Returns why the voter of this node has not counted toward a quorum since its start, or null. Thread-safe.
+    /// </summary>
     public Func<string?> VoterProblem { get; init; } = static () => null;
 
     /// <summary>Returns the nodes that are down. Thread-safe.</summary>

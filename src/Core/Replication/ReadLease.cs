@@ -6,7 +6,7 @@ namespace Diststore.Core.Replication;
 /// <summary>
 /// Both sides of the read lease, which lets the primary answer strong reads without asking the other master, as in
 /// PacificA (Lin et al. 2008, section 2.3). The synchronous replica grants the lease whenever it confirms the primary's
-/// epoch. If the replica becomes the primary itself, it first waits until the lease has ended. Only reads rest on the
+/// epoch. If the replica becomes the primary itself, it first waits until the lease has ended. Only reads rely on the
 /// lease. Node scheduler only, except for members that are marked as thread-safe.
 /// </summary>
 /// <remarks>
@@ -23,7 +23,7 @@ internal sealed class ReadLease
 
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
-    private volatile Term? _term; // null while this node holds no read lease
+    private volatile HeldLease? _held; // null while this node holds no read lease
     private int _isRenewing; // 1 while a renewal is under way; interlocked
     private FreshnessTimestamp _lastGrantedAt;
 
@@ -39,7 +39,7 @@ internal sealed class ReadLease
     }
 
     /// <summary>
-    /// Records that this node confirms the primary's epoch. Call it in the step that checks the epoch.
+    /// Records that this node confirms the primary's epoch. Call it after the epoch check, with no await in between.
     /// </summary>
     public void Grant() => _lastGrantedAt = FreshnessTimestamp.Now(_context.Time);
 
@@ -64,14 +64,14 @@ internal sealed class ReadLease
     /// </param>
     public void Extend(MasterView view, FreshnessTimestamp sentAt)
     {
-        if (_term is not { } term || sentAt.IsLaterThan(term.Start))
+        if (_held is not { } held || sentAt.IsLaterThan(held.Start))
         {
-            _term = new Term(view, sentAt);
+            _held = new HeldLease(view, sentAt);
         }
     }
 
     /// <summary>Ends the read lease of this primary, because its view or its synchronous replica changes.</summary>
-    public void End() => _term = null;
+    public void End() => _held = null;
 
     /// <summary>
     /// Returns true if no other node can be a ready primary now. Call it after the read has arrived. Begins to renew
@@ -79,12 +79,12 @@ internal sealed class ReadLease
     /// </summary>
     public bool IsHeldIn(MasterView view)
     {
-        if (_term is not { } term || !ReferenceEquals(term.View, view) || !_roleManager.Views.IsNewest(view))
+        if (_held is not { } held || !ReferenceEquals(held.View, view) || !_roleManager.Views.IsNewest(view))
         {
             return false;
         }
 
-        TimeSpan age = term.Start.Age(_context.Time);
+        TimeSpan age = held.Start.Age(_context.Time);
         if (age >= Duration)
         {
             return false;
@@ -110,5 +110,5 @@ internal sealed class ReadLease
         }
     }
 
-    private sealed record Term(MasterView View, FreshnessTimestamp Start);
+    private sealed record HeldLease(MasterView View, FreshnessTimestamp Start);
 }

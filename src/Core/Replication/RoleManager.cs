@@ -127,7 +127,7 @@ internal sealed class RoleManager
     /// <summary>
     /// Ends the state in which this primary's data counts as always current. That state holds while no other node can
     /// replace the primary, so it ends when another master becomes the synchronous replica. The data then counts as
-    /// current as of now, and later reads need a verification again.
+    /// current as of now, and for later reads this node must verify again that it is the primary.
     /// </summary>
     public void StartAgingData()
     {

@@ -4,8 +4,8 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Storage;
 
 /// <summary>
-/// Sums up the counts and the digest of a <see cref="StoreState"/>. Every store uses this class, so that all stores
-/// count each kind of key alike. Not thread-safe.
+/// Sums up changes to the key counts, sizes and digest of a <see cref="StoreState"/>. Every store uses this class, so
+/// that all stores count each kind of key alike. Not thread-safe.
 /// </summary>
 public sealed class EntryCounts
 {
@@ -13,9 +13,9 @@ public sealed class EntryCounts
     private long _entries;
     private long _liveBytes;
     private long _digest;
-    private long _records;
-    private long _shortRecords;
-    private long _shortRecordBytes;
+    private long _idempotencyRecords;
+    private long _shortLivedRecords;
+    private long _shortLivedRecordBytes;
 
     /// <summary>Counts an entry that is not a tombstone.</summary>
     /// <param name="key">The entry's key.</param>
@@ -47,12 +47,12 @@ public sealed class EntryCounts
         }
         else if (SystemKeys.IsIdempotencyRecord(key))
         {
-            _records += sign;
+            _idempotencyRecords += sign;
         }
         else if (SystemKeys.IsShortIdempotencyRecord(key))
         {
-            _shortRecords += sign;
-            _shortRecordBytes += sign * liveBytes;
+            _shortLivedRecords += sign;
+            _shortLivedRecordBytes += sign * liveBytes;
         }
     }
 
@@ -65,9 +65,9 @@ public sealed class EntryCounts
             KeyCounts = new KeyCounts([.. _keys.Select((change, at) => old.KeyCounts.Values[at] + change)]),
             LiveBytes = old.LiveBytes + _liveBytes,
             Digest = old.Digest + _digest,
-            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _records },
-            ShortIdempotency = next.ShortIdempotency with { Count = old.ShortIdempotency.Count + _shortRecords },
-            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortRecordBytes,
+            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecords },
+            ShortIdempotency = next.ShortIdempotency with { Count = old.ShortIdempotency.Count + _shortLivedRecords },
+            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortLivedRecordBytes,
         };
     }
 }

@@ -42,8 +42,8 @@ internal sealed class FailureReportingStore(
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
         ReportIfFails(inner.AppendAsync(epoch, batch), onWriteFailed);
 
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
-        ReportIfFails(inner.AlignAsync(epoch, epochs, end), onWriteFailed);
+    public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
+        ReportIfFails(inner.ReconcileLogAsync(epoch, epochs, end), onWriteFailed);
 
     public ValueTask<StoreState> ApplyAsync(LogPosition commit) =>
         ReportIfFails(inner.ApplyAsync(commit), onWriteFailed);

@@ -5,13 +5,13 @@ namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Reads the present state of a store without waiting. Throws <see cref="TooCostlyException"/> if a key needs the disk,
-/// or has changed since.
+/// or has changed since this reader was created.
 /// </summary>
 internal sealed class MemoryReader(IStore store) : IKeyReader
 {
     private readonly long _applied = store.State.Applied.Sequence;
 
-    // The counts follow a moment after the entries, so they could contradict an earlier read.
+    // The store updates its key counts just after its entries, so they could contradict an earlier read.
     public KeyCounts KeyCounts => throw new TooCostlyException();
 
     public KeyState Read(string key, bool needsValue)

@@ -39,9 +39,9 @@ internal static class OptimisticSnapshots
     }
 
     /// <summary>
-    /// Returns the same as <see cref="IStore.ReadSnapshotAsync"/>, which it needs only after a change.
+    /// Returns the same as <see cref="IStore.ReadSnapshotAsync"/>, but calls it only if a key changes during the read.
     /// </summary>
-    public static async ValueTask<IReadOnlyList<Entry?>> ReadOneStateAsync(
+    public static async ValueTask<IReadOnlyList<Entry?>> ReadOptimisticSnapshotAsync(
         this IStore store,
         string[] keys,
         long maxBytes

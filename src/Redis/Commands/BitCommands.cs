@@ -5,7 +5,7 @@ using static Diststore.Redis.Commands.CommandFlags;
 namespace Diststore.Redis.Commands;
 
 /// <summary>
-/// The commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte. The bits behind
+/// The commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte. The bits after
 /// the end of the string are 0.
 /// </summary>
 internal static class BitCommands
@@ -20,8 +20,8 @@ internal static class BitCommands
         new("bitcount", -2, ReadsValues, CountOnes),
         new("bitpos", -3, ReadsValues, FindBit),
         new("bitop", -4, Write | ReadsValues | Grows | Slow, Combine, new KeySpec(First: 2, KeySpec.ToEnd)),
-        new("bitfield", -2, Write | ReadsValues | Grows, static context => UseFields(context, mayWrite: true)),
-        new("bitfield_ro", -2, ReadsValues, static context => UseFields(context, mayWrite: false)),
+        new("bitfield", -2, Write | ReadsValues | Grows, static context => EvaluateBitField(context, mayWrite: true)),
+        new("bitfield_ro", -2, ReadsValues, static context => EvaluateBitField(context, mayWrite: false)),
     ];
 
     private static int BitAt(byte[] value, long offset) =>
@@ -130,9 +130,9 @@ internal static class BitCommands
             offset += WordAt(value, offset, range) == wordWithoutMatch ? WordBits : 1;
         }
 
-        // Without a stop, the zeros behind the string count too.
-        bool findsZeroBehind = wanted == 0 && !hasStop && range.Count > 0;
-        context.Reply.Integer(offset < range.End || findsZeroBehind ? offset : NotFound);
+        // Without a stop, the zeros after the string count too.
+        bool findsZeroAfterEnd = wanted == 0 && !hasStop && range.Count > 0;
+        context.Reply.Integer(offset < range.End || findsZeroAfterEnd ? offset : NotFound);
     }
 
     // BITOP operation target source...
@@ -180,7 +180,7 @@ internal static class BitCommands
     }
 
     // BITFIELD key [GET type offset | SET type offset number | INCRBY type offset number | OVERFLOW WRAP|SAT|FAIL]...
-    private static void UseFields(CommandContext context, bool mayWrite)
+    private static void EvaluateBitField(CommandContext context, bool mayWrite)
     {
         List<FieldOperation> operations = ReadOperations(context);
         long writtenEnd = operations

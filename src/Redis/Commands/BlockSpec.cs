@@ -14,7 +14,7 @@ internal readonly record struct BlockSpec(TimeSpan Timeout, string? WaitQueue, b
     private const int MaxTimeoutDays = 49; // the limit of timers
 
     /// <summary>
-    /// True if the command waits only for its first key. Otherwise a move would take the wake-ups from the waiters of
+    /// True if the command waits only for its first key. Otherwise BLMOVE would take the wake-ups from the waiters of
     /// its destination.
     /// </summary>
     public bool IsMove { get; init; }

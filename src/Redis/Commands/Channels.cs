@@ -17,7 +17,7 @@ internal static class Channels
     ];
 
     // The channels and patterns to which client libraries subscribe at a Sentinel.
-    private static readonly string[] Events =
+    private static readonly string[] SentinelEvents =
     [
         "+switch-master",
         "switch-master",
@@ -34,9 +34,9 @@ internal static class Channels
     ];
 
     /// <summary>Returns whether a channel or a pattern is one of Sentinel's events, and so needs no primary.</summary>
-    public static bool IsEvent(string name) => Events.Contains(name, StringComparer.Ordinal);
+    public static bool IsSentinelEvent(string name) => SentinelEvents.Contains(name, StringComparer.Ordinal);
 
-    public static bool IsEvent(byte[] name) => Array.Exists(Events, known => Ascii.Equals(name, known));
+    public static bool IsSentinelEvent(byte[] name) => Array.Exists(SentinelEvents, known => Ascii.Equals(name, known));
 
     /// <summary>Returns the message of a PUBLISH or an SPUBLISH.</summary>
     public static Message MessageOf(CommandSpec spec, byte[][] arguments) =>
@@ -51,7 +51,7 @@ internal static class Channels
         }
 
         // A forged event could send clients, with their access tokens, to any address.
-        if (IsEvent(arguments[1]))
+        if (IsSentinelEvent(arguments[1]))
         {
             return "ERR this channel is reserved for the events of Sentinel";
         }
@@ -66,7 +66,7 @@ internal static class Channels
     public static string? CheckChannel(string allowedPrefix, byte[] name, bool isPattern)
     {
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
-        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)) && !IsEvent(name))
+        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)) && !IsSentinelEvent(name))
         {
             return $"NOPERM this access token is only for channels that begin with '{allowedPrefix}'";
         }
@@ -84,7 +84,7 @@ internal static class Channels
         return null;
     }
 
-    // Runs inside a transaction or a script. The message leaves only after the commit, so the number of its receivers
+    // Runs inside a transaction or a script. The message is sent only after the commit, so the number of its receivers
     // is not known.
     private static void Publish(CommandContext context)
     {

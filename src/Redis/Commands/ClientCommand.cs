@@ -5,10 +5,10 @@ namespace Diststore.Redis.Commands;
 /// <summary>A command that a client has sent, or a script has called.</summary>
 /// <param name="Arguments">The name and the arguments.</param>
 /// <param name="Keys">The keys that the command names, as they are stored. Those of EXEC are the watched ones.</param>
-/// <param name="Flags">The flags in its spec, and those that follow from its arguments or its parts.</param>
+/// <param name="Flags">The flags in its spec, and those that follow from its arguments or queued commands.</param>
 /// <param name="Protocol">The version of RESP for the reply: 2 or 3.</param>
 /// <param name="Scope">The keys and channels that a script or a scan may use; null for other commands.</param>
-/// <param name="Parts">The commands between MULTI and this EXEC. A part has no parts of its own.</param>
+/// <param name="QueuedCommands">The commands between MULTI and this EXEC. Transactions do not nest.</param>
 /// <param name="Versions">For EXEC, the version that each watched key must still have.</param>
 /// <param name="AttemptId">
 /// The unique id of this attempt (one evaluation of a blocking command); null if the command must not block.
@@ -21,38 +21,38 @@ internal sealed record ClientCommand(
     [property: Id(3)] CommandFlags Flags = CommandFlags.Write,
     [property: Id(4)] int Protocol = 2,
     [property: Id(5)] KeyScope? Scope = null,
-    [property: Id(6)] Command[]? Parts = null,
+    [property: Id(6)] Command[]? QueuedCommands = null,
     [property: Id(7)] LogPosition[]? Versions = null,
     [property: Id(8)] string? AttemptId = null,
     [property: Id(9)] bool HasWaited = false
 ) : Command
 {
     public override string[] AllKeys =>
-        Parts is null ? Keys : [.. Keys, .. Parts.SelectMany(static part => part.AllKeys)];
+        QueuedCommands is null ? Keys : [.. Keys, .. QueuedCommands.SelectMany(static queued => queued.AllKeys)];
 
     public override string[] ValueKeys
     {
         get
         {
-            if (Parts is not null)
+            if (QueuedCommands is not null)
             {
-                return [.. Parts.SelectMany(static part => part.ValueKeys)];
+                return [.. QueuedCommands.SelectMany(static queued => queued.ValueKeys)];
             }
 
             return Flags.HasFlag(CommandFlags.ReadsValues) ? Keys : [];
         }
     }
 
-    public override CommandWork Work
+    public override CostClass Cost
     {
         get
         {
             if (Flags.HasFlag(CommandFlags.Script))
             {
-                return CommandWork.Script;
+                return CostClass.Script;
             }
 
-            return Flags.HasFlag(CommandFlags.Slow) ? CommandWork.Heavy : CommandWork.Light;
+            return Flags.HasFlag(CommandFlags.Slow) ? CostClass.Heavy : CostClass.Light;
         }
     }
 
@@ -62,7 +62,7 @@ internal sealed record ClientCommand(
     {
         get
         {
-            int bytes = Parts is null ? 0 : SizeOf(Parts);
+            int bytes = QueuedCommands is null ? 0 : SizeOf(QueuedCommands);
             foreach (byte[] argument in Arguments)
             {
                 bytes += ArgumentOverheadBytes + argument.Length;

@@ -10,7 +10,7 @@ internal static class CollectionCommands
 {
     public const string InvalidKeyCount = "ERR numkeys should be greater than 0";
 
-    /// <summary>Removes up to so many elements from a side, saves the collection, and writes them.</summary>
+    /// <summary>Pops up to <c>count</c> elements from a side into the reply, and saves the collection.</summary>
     public delegate void Popper(CommandContext context, Collection collection, Side side, long count);
 
     /// <summary>Returns the spec of LLEN, HLEN, SCARD, ZCARD or XLEN.</summary>
@@ -34,22 +34,22 @@ internal static class CollectionCommands
     /// <summary>HRANDFIELD and SRANDMEMBER.</summary>
     public static void SampleFields(CommandContext context)
     {
-        var draw = RandomSample.Read(context, context.Spec.ValueKind == ValueKind.Hash ? "WITHVALUES" : null);
+        var sample = RandomSample.Read(context, context.Spec.ValueKind == ValueKind.Hash ? "WITHVALUES" : null);
         FieldTable fields = OpenFields(context);
-        draw.Reply(context, fields.Count, Write);
+        sample.Reply(context, fields.Count, Write);
 
         void Write(long rank)
         {
-            if (draw.HasValues)
+            if (sample.HasValues)
             {
                 context.Reply.Pair();
             }
 
-            WriteField(context.Reply, fields[rank], draw.HasValues);
+            WriteField(context.Reply, fields[rank], sample.HasValues);
         }
     }
 
-    /// <summary>Writes the name of a field, with or without its value behind it.</summary>
+    /// <summary>Writes the name of a field, with or without its value after it.</summary>
     public static void WriteField(RespWriter reply, Field field, bool hasValue)
     {
         reply.Bulk(field.Name.Span);
@@ -67,7 +67,7 @@ internal static class CollectionCommands
         context.Reply.Integer(result.Items.Count);
     }
 
-    /// <summary>Converts an argument for which 0 means no limit. No command has time for more elements.</summary>
+    /// <summary>Converts an argument for which 0 means no limit. The result is at most int.MaxValue.</summary>
     public static int LimitOf(long argument) => argument == 0 ? int.MaxValue : int.CreateSaturating(argument);
 
     /// <summary>Reads the optional count of LPOP, SPOP, ZPOPMIN and their relatives.</summary>
@@ -144,7 +144,7 @@ internal static class CollectionCommands
         }
     }
 
-    /// <summary>HSCAN, SSCAN and ZSCAN. As in Redis, the pattern filters a page after it was read.</summary>
+    /// <summary>HSCAN, SSCAN and ZSCAN. As in Redis, the pattern filters elements after they were read.</summary>
     public static void Scan(CommandContext context)
     {
         long cursor = ScanOptions.ReadCursor(context[2]);

@@ -15,16 +15,16 @@ internal readonly record struct CommandContext(
     ClientCommand Command,
     KeySpace Keys,
     RespWriter Reply,
-    int PageBytes,
+    int PageSplitBytes,
     ScanCursors Cursors
 )
 {
     private const int MaxOptionBytes = 16;
 
-    /// <summary>The first key, as it is stored.</summary>
+    /// <summary>The first key, with the prefix of its database.</summary>
     public string Key => Command.Keys[0];
 
-    /// <summary>The second key, as it is stored.</summary>
+    /// <summary>The second key, with the prefix of its database.</summary>
     public string SecondKey => Command.Keys[1];
 
     public int KeyCount => Command.Keys.Length;
@@ -32,7 +32,7 @@ internal readonly record struct CommandContext(
     /// <summary>The name and the arguments.</summary>
     public byte[][] Arguments => Command.Arguments;
 
-    /// <summary>The number of arguments with the name.</summary>
+    /// <summary>The number of arguments, including the command's name.</summary>
     public int Count => Arguments.Length;
 
     /// <summary>The primary's clock in Unix milliseconds.</summary>
@@ -85,7 +85,7 @@ internal readonly record struct CommandContext(
     /// Replies that the session must wait for a change of a key, and then send the command again. Returns false, and
     /// writes nothing, if the command must not block, as in a transaction or a script.
     /// </summary>
-    /// <param name="nextArguments">Replaces all arguments, with the name, for the next attempts.</param>
+    /// <param name="nextArguments">Replaces all arguments, including the name, for the next attempts.</param>
     public bool TryBlock(byte[][]? nextArguments = null)
     {
         if (Command.AttemptId is not null)
@@ -122,8 +122,8 @@ internal readonly record struct CommandContext(
     public Collection Open(Index keyIndex = default) => Open(Command.Keys[keyIndex], Spec.ValueKind);
 
     /// <summary>Opens the collection of a key. It is empty if the key does not exist.</summary>
-    public Collection Open(string key, ValueKind kind) => Collection.Open(Keys, key, kind, PageBytes);
+    public Collection Open(string key, ValueKind kind) => Collection.Open(Keys, key, kind, PageSplitBytes);
 
     /// <summary>Begins an empty collection of the command's type, see <see cref="CollectionCommands.Store"/>.</summary>
-    public Collection Create() => new(Keys, Key, Spec.ValueKind, PageBytes);
+    public Collection Create() => new(Keys, Key, Spec.ValueKind, PageSplitBytes);
 }

@@ -6,7 +6,7 @@ namespace Diststore.Redis.Commands;
 
 /// <summary>Describes a command in a <see cref="CommandTable"/>.</summary>
 /// <param name="Name">The name in lower case. That of a subcommand is like <c>client|list</c>.</param>
-/// <param name="Arity">The number of arguments with the name; if negative, the minimum.</param>
+/// <param name="Arity">The number of arguments, including the name; if negative, the minimum.</param>
 internal record CommandSpec(string Name, int Arity)
 {
     public CommandTable? Subcommands { get; init; }

@@ -12,7 +12,7 @@ internal enum CommandFlags
     /// <summary>It may write, and so needs the right to write.</summary>
     Write = 1,
 
-    /// <summary>It needs the values of its keys, so the primary reads them ahead.</summary>
+    /// <summary>It needs the values of its keys, so the primary prefetches them.</summary>
     ReadsValues = 2,
 
     /// <summary>It can store more data, so it is refused at the quota (Redis: <c>denyoom</c>).</summary>
@@ -27,7 +27,7 @@ internal enum CommandFlags
     /// <summary>It can take long, read pages or use random numbers.</summary>
     Slow = 16,
 
-    /// <summary>It works on collections. <see cref="DataCommands"/> adds this flag to the specs.</summary>
+    /// <summary>It may read B+tree pages. <see cref="DataCommands"/> adds this flag for collections.</summary>
     Pages = ReadsValues | Slow,
 
     /// <summary>It needs only the header of a collection, and so does not get <see cref="Pages"/>.</summary>

@@ -21,24 +21,24 @@ internal static class Databases
     /// <summary>The prefix of all stored keys that differ from the client's.</summary>
     public const string Reserved = DatabasePrefixes.Reserved;
 
-    private const string Encoded = "%/";
+    private const string EncodedMarker = "%/";
     private const string AfterOtherDatabases = Reserved + ":"; // the colon follows the digits
 
     /// <summary>Returns the prefix of the keys that are not encoded.</summary>
     public static string PrefixOf(int database) => DatabasePrefixes.PrefixOf(database);
 
     /// <summary>Returns the prefix of the encoded keys.</summary>
-    public static string BinaryPrefixOf(int database) => $"{Reserved}{database}/{Encoded}";
+    public static string EncodedPrefixOf(int database) => $"{Reserved}{database}/{EncodedMarker}";
 
     /// <summary>Returns whether keys that begin with this text are encoded, although they may be valid.</summary>
     public static bool IsReserved(int database, string start) =>
-        start.StartsWith(database == 0 ? Reserved : Encoded, StringComparison.Ordinal);
+        start.StartsWith(database == 0 ? Reserved : EncodedMarker, StringComparison.Ordinal);
 
     /// <summary>
     /// Returns the stored key after which a scan goes on. The keys of the other databases lie among those of database
-    /// 0, so its scan jumps behind them.
+    /// 0, so its scan jumps past them.
     /// </summary>
-    public static string? SkipOthers(int? database, string? lastKey) =>
+    public static string? SkipOtherDatabases(int? database, string? lastKey) =>
         database == 0 && lastKey is not null && DatabasePrefixes.Of(lastKey) > 0 ? AfterOtherDatabases : lastKey;
 
     /// <summary>Reads the number of a database. Returns the error, or null.</summary>
@@ -73,7 +73,7 @@ internal static class Databases
             }
         }
 
-        var stored = new StringBuilder(BinaryPrefixOf(database));
+        var stored = new StringBuilder(EncodedPrefixOf(database));
         foreach (byte next in key)
         {
             if (next is > (byte)' ' and <= (byte)'~' and not (byte)'%')
@@ -102,9 +102,9 @@ internal static class Databases
         }
 
         // The decoder for URLs would turn a plus sign into a blank.
-        string binaryPrefix = BinaryPrefixOf(database);
-        byte[] key = stored.StartsWith(binaryPrefix, StringComparison.Ordinal)
-            ? HttpUtility.UrlDecodeToBytes(stored[binaryPrefix.Length..].Replace("+", "%2B"))
+        string encodedPrefix = EncodedPrefixOf(database);
+        byte[] key = stored.StartsWith(encodedPrefix, StringComparison.Ordinal)
+            ? HttpUtility.UrlDecodeToBytes(stored[encodedPrefix.Length..].Replace("+", "%2B"))
             : Encoding.UTF8.GetBytes(stored[plainPrefix.Length..]);
 
         // HTTP clients can store any key below these prefixes.

@@ -25,7 +25,7 @@ internal static class Glob
 
     /// <summary>
     /// Returns whether the whole text matches. Only the last <c>*</c> is tried again, so no pattern takes exponential
-    /// time. A text of megabytes can still take seconds, so a command passes <paramref name="keys"/> for its limit.
+    /// time. A text of megabytes can still take seconds, so <paramref name="keys"/> counts and limits the work.
     /// </summary>
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, KeySpace? keys = null)
     {
@@ -83,7 +83,7 @@ internal static class Glob
         return first == '?' || first == next;
     }
 
-    // Moves behind the closing bracket. As in Redis, the end of the pattern also closes the class.
+    // Moves past the closing bracket. As in Redis, the end of the pattern also closes the class.
     private static bool MatchesClass(ReadOnlySpan<byte> pattern, ref int at, byte next)
     {
         bool isNegated = pattern[at..] is [(byte)'^', ..];

@@ -13,7 +13,7 @@ internal static class HashCommands
     public static readonly DataCommandSpec[] Specs =
     [
         new("hset", -4, Write | Grows, static context => context.Reply.Integer(SetFields(context))),
-        new("hmset", -4, Write | Grows, SetAndConfirm),
+        new("hmset", -4, Write | Grows, SetAndReplyOk),
         new("hsetnx", 4, Write | Grows, SetIfAbsent),
         new("hincrby", 4, Write | Grows, Increment),
         new("hincrbyfloat", 4, Write | Grows, IncrementFloat),
@@ -45,7 +45,7 @@ internal static class HashCommands
         return fields.Count - countBefore;
     }
 
-    private static void SetAndConfirm(CommandContext context)
+    private static void SetAndReplyOk(CommandContext context)
     {
         SetFields(context);
         context.Reply.Ok();
@@ -60,13 +60,13 @@ internal static class HashCommands
 
     private static void Increment(CommandContext context)
     {
-        long step = context.IntegerAt(3);
+        long increment = context.IntegerAt(3);
         FieldTable fields = OpenFields(context);
         CommandContext.Require(
             Numbers.TryParse(NumberOf(fields, context[2]), out long number),
             "ERR hash value is not an integer"
         );
-        CommandContext.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
+        CommandContext.RequireNoError(Numbers.AddOrGetError(number, increment, out long sum));
         fields.Set(context[2], Encoding.ASCII.GetBytes(sum.ToString(CultureInfo.InvariantCulture)));
         fields.Save();
         context.Reply.Integer(sum);
@@ -125,13 +125,13 @@ internal static class HashCommands
         }
     }
 
-    private static void GetEach(CommandContext context, Func<Field, ReadOnlyMemory<byte>> partOf)
+    private static void GetEach(CommandContext context, Func<Field, ReadOnlyMemory<byte>> nameOrValueOf)
     {
         FieldTable fields = OpenFields(context);
         context.Reply.Array(fields.Count);
         foreach (Field field in fields.All())
         {
-            context.Reply.Bulk(partOf(field).Span);
+            context.Reply.Bulk(nameOrValueOf(field).Span);
         }
     }
 }

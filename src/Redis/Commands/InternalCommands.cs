@@ -4,7 +4,7 @@ namespace Diststore.Redis.Commands;
 
 // The commands that a process sends to the primary for its own work. No client can name them.
 
-/// <summary>A part of a transaction whose reply is known already, such as that of PING.</summary>
+/// <summary>A queued command of a transaction whose reply is known already, such as that of PING.</summary>
 [GenerateSerializer, Immutable, Alias("redis.immediatereply")]
 internal sealed record ImmediateReply([property: Id(0)] byte[] Reply) : Command
 {
@@ -19,28 +19,28 @@ internal sealed record DeleteKeys([property: Id(0)] string[] Keys) : Command
 {
     public override string[] AllKeys => Keys;
 
-    public override CommandWork Work => CommandWork.Light;
+    public override CostClass Cost => CostClass.Light;
 }
 
 /// <summary>Deletes one of the <see cref="UnackedPops"/>, because its client has the elements.</summary>
 [GenerateSerializer, Immutable, Alias("redis.ackpop")]
 internal sealed record AckPop([property: Id(0)] string Id) : Command
 {
-    public override CommandWork Work => CommandWork.Light;
+    public override CostClass Cost => CostClass.Light;
 }
 
 /// <summary>
-/// Begins the lifetime of one of the <see cref="UnackedPops"/> again, because its reply is still on its way.
+/// Postpones the requeue of one of the <see cref="UnackedPops"/>, because its reply is still on its way.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("redis.extendpop")]
-internal sealed record ExtendPop([property: Id(0)] string Id) : Command;
+internal sealed record ExtendAckDeadline([property: Id(0)] string Id) : Command;
 
 /// <summary>
 /// Deletes the next <see cref="UnackedPops"/> whose ids and keys have these prefixes. The reply is
 /// <paramref name="After"/> for the next step in UTF-8; empty at the end.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("redis.flushpops")]
-internal sealed record FlushPops(
+internal sealed record DiscardUnackedPops(
     [property: Id(0)] string IdPrefix,
     [property: Id(1)] string KeyPrefix,
     [property: Id(2)] string After

@@ -111,7 +111,8 @@ internal static class KeyCommands
         }
     }
 
-    // Clients know only the names of Redis. Its compact encoding stands for one entry, and its large ones for pages.
+    // Clients know only the names of Redis. An inline collection is reported as a listpack, and a paged one by the
+    // encoding for large values.
     private static string EncodingOf(ValueFormat format) =>
         CollectionValues.KindOf(format) switch
         {
@@ -215,7 +216,7 @@ internal static class KeyCommands
     private static EntryHeader? FindSource(CommandContext context, bool replaces) =>
         replaces || context.Keys.Find(context.SecondKey) is null ? context.FindKey() : null;
 
-    // The last option DB counts. The command reports invalid options when it runs.
+    // If the option DB is repeated, the last one applies. The command reports invalid options when it runs.
     private static int? DatabaseOfCopy(byte[][] arguments)
     {
         int at = Array.FindLastIndex(arguments, arguments.Length - 2, static argument =>
@@ -283,7 +284,7 @@ internal static class KeyCommands
         EntryHeader? header = context.FindKey();
         if (header?.ExpiresAt is { } expiresAt)
         {
-            context.Reply.Integer(unit.CountTo(context, expiresAt));
+            context.Reply.Integer(unit.ToUnits(context, expiresAt));
         }
         else
         {

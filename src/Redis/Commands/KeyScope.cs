@@ -24,7 +24,7 @@ internal sealed record KeyScope([property: Id(0)] int Database, [property: Id(1)
         string start = Encoding.ASCII.GetString(end < 0 ? literal : literal[..end]);
 
         string plain = Databases.PrefixOf(Database) + start;
-        string encoded = Databases.BinaryPrefixOf(Database);
+        string encoded = Databases.EncodedPrefixOf(Database);
         string[] prefixes = [plain, encoded];
         if (Databases.IsReserved(Database, start))
         {

@@ -6,7 +6,7 @@ namespace Diststore.Redis.Commands;
 /// <param name="First">The position of the first key.</param>
 /// <param name="Count">The number of keys from there on, or <see cref="ToEnd"/> or <see cref="ToLastButOne"/>.</param>
 /// <param name="Step">The distance between two of these keys.</param>
-/// <param name="CountAt">The position of an argument that says how many further keys follow it; 0 for none.</param>
+/// <param name="CountAt">The position of an argument that says how many keys follow it (numkeys); 0 for none.</param>
 internal sealed record KeySpec(int First, int Count, int Step = 1, int CountAt = 0)
 {
     public const int ToEnd = -1;
@@ -27,7 +27,7 @@ internal sealed record KeySpec(int First, int Count, int Step = 1, int CountAt =
     private Func<byte[][], KeySpec>? Find { get; init; }
 
     /// <summary>Returns the keys of a command such as <c>SINTERCARD numkeys key...</c>.</summary>
-    public static KeySpec CountedAt(int position) => new(First: 0, Count: 0, CountAt: position);
+    public static KeySpec NumKeysAt(int position) => new(First: 0, Count: 0, CountAt: position);
 
     /// <summary>Returns the keys of a command whose arguments say where they are.</summary>
     public static KeySpec FoundBy(Func<byte[][], KeySpec> find) => None with { Find = find };
@@ -48,19 +48,19 @@ internal sealed record KeySpec(int First, int Count, int Step = 1, int CountAt =
             return (arguments.Length + 1 + Count - First) / Step;
         }
 
-        if (CountAt == 0 || !Numbers.TryParse(arguments[CountAt], out long further))
+        if (CountAt == 0 || !Numbers.TryParse(arguments[CountAt], out long numKeys))
         {
             return Count;
         }
 
-        bool isValid = further > 0 && further < arguments.Length - CountAt;
-        return isValid ? Count + (int)further : Count;
+        bool isValid = numKeys > 0 && numKeys < arguments.Length - CountAt;
+        return isValid ? Count + (int)numKeys : Count;
     }
 
     /// <summary>Returns the position of a key among the arguments.</summary>
     public int PositionOf(int index)
     {
-        bool isFurther = Count >= 0 && index >= Count;
-        return isFurther ? CountAt + 1 + (index - Count) : First + (index * Step);
+        bool followsNumKeys = Count >= 0 && index >= Count;
+        return followsNumKeys ? CountAt + 1 + (index - Count) : First + (index * Step);
     }
 }

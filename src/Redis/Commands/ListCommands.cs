@@ -18,13 +18,13 @@ internal static class ListCommands
         new("rpushx", -3, Write | Grows, static context => Push(context, Side.Right, mustExist: true)),
         new("lpop", -2, Write | Removes, static context => Pop(context, Side.Left)),
         new("rpop", -2, Write | Removes, static context => Pop(context, Side.Right)),
-        new("lmpop", -4, Write | Removes, PopFromFirstList, KeySpec.CountedAt(1)),
+        new("lmpop", -4, Write | Removes, PopFromFirstList, KeySpec.NumKeysAt(1)),
         new("lmove", 5, Write | Removes, MoveBetweenSides, KeySpec.Two),
         new("rpoplpush", 3, Write | Removes, MoveRightToLeft, KeySpec.Two),
         BlockingPopSpec("blpop", Side.Left, WaitQueue, PopOne),
         BlockingPopSpec("brpop", Side.Right, WaitQueue, PopOne),
         BlockSpec.WithTimeout(
-            new("blmpop", -5, Write | Removes, PopFromFirstList, KeySpec.CountedAt(2)),
+            new("blmpop", -5, Write | Removes, PopFromFirstList, KeySpec.NumKeysAt(2)),
             WaitQueue,
             timeoutAt: 1
         ),
@@ -43,11 +43,11 @@ internal static class ListCommands
     public static void Add(PageTree items, Side side, Item item) =>
         items.Insert(side == Side.Left ? 0 : items.Count, item);
 
-    /// <summary>Returns up to so many items, beginning at a side.</summary>
+    /// <summary>Returns up to <paramref name="count"/> items, beginning at a side.</summary>
     public static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
         items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
 
-    // The element stays in the second list, so it needs no ack.
+    // The element stays in the destination list, so a lost reply cannot lose it (see UnackedPops).
     private static DataCommandSpec BlockingMoveSpec(string name, int arity, Action<CommandContext> move) =>
         BlockSpec.WithTimeout(
             new(name, arity, Write | Removes, move, KeySpec.Two),
@@ -260,14 +260,14 @@ internal static class ListCommands
             }
         }
 
-        // The farthest run goes first, so the positions of the others stay valid.
+        // The farthest run is removed first, so the positions of the others stay valid.
         runs.Reverse();
         runs.ForEach(run => RemoveAt(list.Items, side, run));
         list.Save();
         context.Reply.Integer(runs.Sum(static run => run.Count));
     }
 
-    // Removes up to so many elements from a side, and returns them. The caller saves the list.
+    // Removes up to "count" elements from a side, and returns them. The caller saves the list.
     private static List<Item> Take(PageTree items, Side side, long count)
     {
         List<Item> taken = [.. ReadFrom(items, side, count)];

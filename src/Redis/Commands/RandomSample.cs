@@ -46,7 +46,7 @@ internal readonly record struct RandomSample(long? Count, bool HasValues)
         long count = mayRepeat ? -asked : Math.Clamp(asked, 0, length);
         context.Reply.Elements(count, HasValues);
 
-        // Floyd's algorithm draws distinct ranks without retries. The limit for replies ends a huge count.
+        // Floyd's algorithm draws distinct ranks without retries. The reply's size limit stops a huge count.
         HashSet<long> drawn = [];
         for (long highest = length - count; highest < length; highest++)
         {

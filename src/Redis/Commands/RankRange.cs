@@ -3,7 +3,7 @@ namespace Diststore.Redis.Commands;
 /// <summary>Consecutive elements of a list or a sorted set. The first element has the rank 0.</summary>
 internal readonly record struct RankRange(long First, long Count)
 {
-    /// <summary>The rank behind the last element.</summary>
+    /// <summary>The rank after the last element.</summary>
     public long End => First + Count;
 
     /// <summary>Returns the ranks from <paramref name="first"/> to before <paramref name="end"/>.</summary>

@@ -7,7 +7,7 @@ using Diststore.Redis.Types;
 namespace Diststore.Redis.Commands;
 
 /// <summary>
-/// The commands that go through the keys of a <see cref="KeyScope"/>. Pages are in the order of the keys, so a scan
+/// The commands that go through the keys of a <see cref="KeyScope"/>. Keys are returned in sorted order, so a scan
 /// ends even if its client writes each key that it gets.
 /// </summary>
 internal static class ScanCommands
@@ -54,39 +54,39 @@ internal static class ScanCommands
         );
     }
 
-    // The store cannot find a key by its rank. So each call chooses among the next keys, and the calls go round the
+    // The store cannot find a key by its rank. So each call chooses among the next keys, and calls cycle through the
     // database.
     private static void RandomKey(CommandContext context)
     {
-        ref string? shared = ref context.Cursors.RandomKeyPositions[context.Command.Scope!.Database];
-        string? position = shared;
-        int endsLeft = position is null ? 1 : 2; // from the middle, the search goes on at the first key
+        ref string? savedPosition = ref context.Cursors.RandomKeyPositions[context.Command.Scope!.Database];
+        string? position = savedPosition;
+        int scansLeft = position is null ? 1 : 2; // a search that starts in the middle wraps around once
         List<byte[]> keys = [];
-        while (keys is [] && endsLeft > 0)
+        while (keys is [] && scansLeft > 0)
         {
             keys = ReadPage(context, ref position, "*"u8, maxKeys: RandomKeyChoices);
-            endsLeft -= position is null ? 1 : 0;
+            scansLeft -= position is null ? 1 : 0;
         }
 
-        shared = position;
+        savedPosition = position;
         context.Reply.BulkOrNull(keys is [] ? null : keys[context.Keys.Random.Next(keys.Count)]);
     }
 
-    // Passes on each matching key, and returns their number.
-    private static long ReadAll(CommandContext context, ReadOnlySpan<byte> pattern, Action<byte[]> take)
+    // Calls onKey for each matching key, and returns their number.
+    private static long ReadAll(CommandContext context, ReadOnlySpan<byte> pattern, Action<byte[]> onKey)
     {
         long count = 0;
         string? position = null;
         do
         {
             List<byte[]> keys = ReadPage(context, ref position, pattern);
-            keys.ForEach(take);
+            keys.ForEach(onKey);
             count += keys.Count;
         } while (position is not null);
         return count;
     }
 
-    // Returns the matching keys of the page after a position, and moves the position. It is null at both ends.
+    // Scans the next keys, returns the matches and advances the position, which is null at a scan's start and end.
     private static List<byte[]> ReadPage(
         CommandContext context,
         ref string? position,
@@ -117,7 +117,7 @@ internal static class ScanCommands
 
             if (page.Next is not null)
             {
-                position = Databases.SkipOthers(scope.Database, page.Next);
+                position = Databases.SkipOtherDatabases(scope.Database, page.Next);
                 return keys;
             }
         }

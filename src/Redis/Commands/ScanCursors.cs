@@ -16,7 +16,7 @@ internal sealed class ScanCursors
     // Lua's tostring keeps 14 digits, and scripts store their cursors with it.
     private const long MaxCursor = 10_000_000_000_000;
 
-    // A cursor counts only in its scope. Otherwise a client could guess the keys of another one.
+    // A cursor is valid only in its scope. Otherwise a client could guess the keys of another one.
     private Dictionary<(KeyScope, long), string> _newer = [];
     private Dictionary<(KeyScope, long), string> _older = [];
     private int _newerBytes;
@@ -27,7 +27,7 @@ internal sealed class ScanCursors
 
     /// <summary>
     /// Returns the key after which a scan goes on; null for an unknown cursor, such as 0. The scan then begins again,
-    /// because an error would stop a program that has stored its cursor for good.
+    /// because an error would permanently stop a program that has stored its cursor.
     /// </summary>
     public string? Find(KeyScope scope, long cursor)
     {

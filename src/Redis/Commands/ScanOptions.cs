@@ -13,7 +13,7 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, long Co
 {
     private const int DefaultCount = 10;
 
-    /// <summary>Reads the cursor and the options behind it, or throws <see cref="CommandException"/>.</summary>
+    /// <summary>Reads the cursor and the options after it, or throws <see cref="CommandException"/>.</summary>
     public static ScanOptions Read(byte[][] arguments, int cursorAt, bool allowsNoValues = false)
     {
         var options = new ScanOptions(

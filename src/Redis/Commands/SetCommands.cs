@@ -7,7 +7,7 @@ namespace Diststore.Redis.Commands;
 /// <summary>The commands for sets. A set is a <see cref="FieldTable"/> without values.</summary>
 internal static class SetCommands
 {
-    // SPOP draws a rank for each of its first members. Each of these can cost the write of a page.
+    // SPOP picks at most this many members at independent random ranks. Each of these can cost the write of a page.
     private const int MaxScatteredPops = 1000;
 
     public static readonly DataCommandSpec[] Specs =
@@ -25,7 +25,7 @@ internal static class SetCommands
         .. SpecsOf("sunion", SetOperation.Union),
         .. SpecsOf("sinter", SetOperation.Intersection),
         .. SpecsOf("sdiff", SetOperation.Difference),
-        new("sintercard", -3, Read, CountIntersection, KeySpec.CountedAt(1)),
+        new("sintercard", -3, Read, CountIntersection, KeySpec.NumKeysAt(1)),
     ];
 
     private static DataCommandSpec[] SpecsOf(string name, SetOperation operation) =>
@@ -59,7 +59,8 @@ internal static class SetCommands
         long rank = 0;
         for (long i = 0; i < count; i++)
         {
-            // Further members are neighbors, which share pages. A random hash orders them, so they are random too.
+            // Further members are neighbors, which share pages. Members are ordered by a randomly seeded hash function,
+            // so neighbors are a random sample too.
             rank = i < MaxScatteredPops ? context.Keys.Random.NextInt64(members.Count) : rank % members.Count;
             context.Reply.Bulk(members[rank].Name.Span);
             set.Items.Remove(rank);

@@ -17,11 +17,11 @@ internal static class SortedSetCommands
         new("zrem", -3, Write | Removes, Remove),
         new("zpopmin", -2, Write | Removes, static context => Pop(context, Side.Left)),
         new("zpopmax", -2, Write | Removes, static context => Pop(context, Side.Right)),
-        new("zmpop", -4, Write | Removes, PopFromFirstSet, KeySpec.CountedAt(1)),
+        new("zmpop", -4, Write | Removes, PopFromFirstSet, KeySpec.NumKeysAt(1)),
         BlockingPopSpec("bzpopmin", Side.Left, WaitQueue, PopOne),
         BlockingPopSpec("bzpopmax", Side.Right, WaitQueue, PopOne),
         BlockSpec.WithTimeout(
-            new("bzmpop", -5, Write | Removes, PopFromFirstSet, KeySpec.CountedAt(2)),
+            new("bzmpop", -5, Write | Removes, PopFromFirstSet, KeySpec.NumKeysAt(2)),
             WaitQueue,
             timeoutAt: 1
         ),
@@ -30,13 +30,13 @@ internal static class SortedSetCommands
         new("zmscore", -3, Read, GetScores),
         new("zrank", -3, Read, static context => GetRank(context, Side.Left)),
         new("zrevrank", -3, Read, static context => GetRank(context, Side.Right)),
-        new("zrandmember", -2, Read, Draw),
+        new("zrandmember", -2, Read, SampleMembers),
         new("zscan", -3, Read, Scan),
         .. SortedSetRanges.Specs,
         .. SpecsOf("zunion", SetOperation.Union),
         .. SpecsOf("zinter", SetOperation.Intersection),
         .. SpecsOf("zdiff", SetOperation.Difference),
-        new("zintercard", -3, Read, CountIntersection, KeySpec.CountedAt(1)),
+        new("zintercard", -3, Read, CountIntersection, KeySpec.NumKeysAt(1)),
     ];
 
     [Flags]
@@ -66,7 +66,7 @@ internal static class SortedSetCommands
         var targetAndInputs = new KeySpec(First: 1, Count: 1, CountAt: 2);
         return
         [
-            new(name, -3, Read, context => Combine(context, operation), KeySpec.CountedAt(1)),
+            new(name, -3, Read, context => Combine(context, operation), KeySpec.NumKeysAt(1)),
             new(name + "store", -4, Write | Grows, context => Combine(context, operation), targetAndInputs),
         ];
     }
@@ -204,7 +204,7 @@ internal static class SortedSetCommands
         taken.ForEach(member => WriteAsArray(context, member));
     }
 
-    // Removes up to so many members from a side, saves the set, and returns them.
+    // Removes up to "count" members from a side, saves the set, and returns them.
     private static List<Member> Take(Collection collection, Side side, long count)
     {
         var set = new SortedSet(collection);
@@ -250,11 +250,11 @@ internal static class SortedSetCommands
         context.Reply.Double(score);
     }
 
-    private static void Draw(CommandContext context)
+    private static void SampleMembers(CommandContext context)
     {
-        var draw = RandomSample.Read(context, "WITHSCORES");
+        var sample = RandomSample.Read(context, "WITHSCORES");
         SortedSet set = Open(context);
-        draw.Reply(context, set.Count, rank => WriteMember(context, set[rank], draw.HasValues));
+        sample.Reply(context, set.Count, rank => WriteMember(context, set[rank], sample.HasValues));
     }
 
     // The result is a new sorted set in memory, so no long sort is needed. Only the commands with STORE save it.

@@ -124,7 +124,7 @@ internal static class SortedSetRanges
         context.Reply.Integer(ranks.Count);
     }
 
-    // Opens the last key, and returns the positions between the two bounds behind it, counted from a side.
+    // Opens the last key, and returns the positions between the two bounds after it, counted from a side.
     private static RankRange Find(CommandContext context, By by, Side side, out SortedSet set)
     {
         int startAt = context.KeyCount + 1;

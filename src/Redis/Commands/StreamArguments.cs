@@ -38,7 +38,7 @@ internal static class StreamArguments
         /// <summary>Opens the group of a command that begins with <c>key group</c>.</summary>
         public ConsumerGroup OpenGroup() =>
             context.OpenStream().FindGroup(context[2])
-            ?? throw new CommandException(context.NoGroup(keyAt: 1, groupAt: 2));
+            ?? throw new CommandException(context.NoGroupError(keyAt: 1, groupAt: 2));
 
         /// <summary>Opens the group of a subcommand that begins with <c>key group</c>.</summary>
         public ConsumerGroup GroupOf(EntryStream stream) =>
@@ -47,7 +47,7 @@ internal static class StreamArguments
                 $"NOGROUP No such consumer group '{context.TextAt(3)}' for key name '{context.TextAt(2)}'"
             );
 
-        public string NoGroup(int keyAt, int groupAt) =>
+        public string NoGroupError(int keyAt, int groupAt) =>
             $"NOGROUP No such key '{context.TextAt(keyAt)}' or consumer group '{context.TextAt(groupAt)}'";
 
         public string TextAt(int index) => Errors.ToShortText(context[index]);

@@ -8,7 +8,7 @@ internal sealed class StreamClaim(CommandContext context)
 {
     private const int FirstIdAt = 5;
     private const int DefaultCount = 100;
-    private const int AttemptsPerEntry = 10;
+    private const int MaxScannedPerClaim = 10;
 
     private readonly int _replyStart = context.Reply.Length;
     private readonly long _minIdleMilliseconds = context.IntegerAt(
@@ -107,8 +107,8 @@ internal sealed class StreamClaim(CommandContext context)
 
         ConsumerGroup group = context.OpenGroup();
         StreamRecord? next = group.Pending.Between(start, UInt128.MaxValue).FirstOrDefault();
-        long attempts = Math.Min(count * AttemptsPerEntry, group.MaxDeliveriesTo(context[3]));
-        for (; next is not null && attempts > 0 && HasRoom(count); attempts--)
+        long entriesToScan = Math.Min(count * MaxScannedPerClaim, group.MaxDeliveriesTo(context[3]));
+        for (; next is not null && entriesToScan > 0 && HasRoom(count); entriesToScan--)
         {
             Claim(group, next.Name);
             next = group.Pending.After(next.Id).FirstOrDefault();
@@ -124,7 +124,7 @@ internal sealed class StreamClaim(CommandContext context)
     }
 
     private bool HasRoom(long count) =>
-        _claimedCount + _deleted.Count < count && context.Reply.Length - _replyStart < StreamReads.FullReplyBytes;
+        _claimedCount + _deleted.Count < count && context.Reply.Length - _replyStart < StreamReads.SoftMaxReplyBytes;
 
     private void Claim(ConsumerGroup group, ReadOnlyMemory<byte> id)
     {

@@ -31,7 +31,7 @@ internal static class StreamCommands
         .. WithSubcommands("xinfo", StreamInfo.Subcommands),
     ];
 
-    // Each subcommand but HELP has a key behind its name.
+    // Each subcommand but HELP has a key after its name.
     private static IEnumerable<DataCommandSpec> WithSubcommands(string name, DataCommandSpec[] subcommands)
     {
         string help = $"The subcommands are: {string.Join(", ", subcommands.Select(static spec => spec.Name))}";
@@ -54,7 +54,7 @@ internal static class StreamCommands
         context.RequireArity(context.Count > fieldsAt && (context.Count - fieldsAt) % 2 == 0);
         CommandContext.Require(maxId > 0, "ERR The ID specified in XADD must be greater than 0-0");
         EntryStream stream = context.OpenStream();
-        if (!stream.Exists && trim.MustExist)
+        if (!stream.Exists && trim.HasNoMkStream)
         {
             context.Reply.Null();
             return;
@@ -128,7 +128,7 @@ internal static class StreamCommands
     private static void Trim(CommandContext context)
     {
         var trim = new StreamTrim(context);
-        CommandContext.RequireSyntax(trim.End == context.Count && trim.HasStrategy && !trim.MustExist);
+        CommandContext.RequireSyntax(trim.End == context.Count && trim.HasStrategy && !trim.HasNoMkStream);
         EntryStream stream = context.OpenStream();
         context.Reply.Integer(trim.Apply(stream));
         stream.Save();

@@ -35,15 +35,16 @@ internal static class StreamInfo
         ConsumerGroup group = context.OpenGroup();
         StreamTable table = context.Count > startAt + 3 ? group.PendingOf(context[startAt + 3]) : group.Pending;
         reply.Records(
-            table.Between(start, end).Where(record => Since(context, record.Time) >= minIdle).Take(count),
+            table.Between(start, end).Where(record => MillisecondsSince(context, record.Time) >= minIdle).Take(count),
             Write
         );
 
-        void Write(StreamRecord pending) => WritePending(reply, pending with { Time = Since(context, pending.Time) });
+        void Write(StreamRecord pending) =>
+            WritePending(reply, pending with { Time = MillisecondsSince(context, pending.Time) });
     }
 
     // The clock of a new primary can be behind that of the former one.
-    private static long Since(CommandContext context, long time) => Math.Max(0, context.Now - time);
+    private static long MillisecondsSince(CommandContext context, long time) => Math.Max(0, context.Now - time);
 
     private static void SummarizePending(RespWriter reply, ConsumerGroup group)
     {
@@ -175,10 +176,10 @@ internal static class StreamInfo
             reply.Map(4);
             reply.Named("name").Bulk(consumer.Name.Span);
             reply.Named("pending").Integer(group.PendingOf(consumer.Name).Count);
-            reply.Named("idle").Integer(Since(context, consumer.Time));
+            reply.Named("idle").Integer(MillisecondsSince(context, consumer.Time));
             reply
                 .Named("inactive")
-                .Integer(activeTime == StreamRecord.Unknown ? activeTime : Since(context, activeTime));
+                .Integer(activeTime == StreamRecord.Unknown ? activeTime : MillisecondsSince(context, activeTime));
         }
     }
 }

@@ -10,11 +10,11 @@ namespace Diststore.Redis.Commands;
 /// </summary>
 internal sealed class StreamReads
 {
-    /// <summary>The entries that one command delivers or tries to claim. Each further stream delivers one.</summary>
+    /// <summary>The most entries that a command delivers or tries to claim. Beyond it, one for each stream.</summary>
     public const int MaxDeliveries = 10_000;
 
     /// <summary>The length of a reply beyond which each further stream returns only one entry, in bytes.</summary>
-    public const int FullReplyBytes = RespWriter.MaxReplyBytes / 4;
+    public const int SoftMaxReplyBytes = RespWriter.MaxReplyBytes / 4;
 
     private readonly CommandContext _context;
     private readonly Dictionary<string, int> _options;
@@ -24,7 +24,7 @@ internal sealed class StreamReads
     private readonly byte[][] _nextArguments;
     private int _writtenRecords; // of all streams so far
 
-    private StreamReads(CommandContext context, char newEntriesSign)
+    private StreamReads(CommandContext context, char newEntriesId)
     {
         _context = context;
         _options = FindOptions(context.Arguments);
@@ -49,11 +49,11 @@ internal sealed class StreamReads
         CommandContext.Require(
             (context.Count - _keysAt) % 2 == 0,
             $"ERR Unbalanced '{context.Spec.Name}' list of streams: "
-                + $"for each stream key an ID or '{newEntriesSign}' must be specified."
+                + $"for each stream key an ID or '{newEntriesId}' must be specified."
         );
     }
 
-    /// <summary>The keys are the first half of the arguments behind STREAMS.</summary>
+    /// <summary>The keys are the first half of the arguments after STREAMS.</summary>
     public static KeySpec Keys { get; } =
         KeySpec.FoundBy(static arguments =>
         {
@@ -99,7 +99,7 @@ internal sealed class StreamReads
         reads.WriteStreams(reads.Deliver);
     }
 
-    // Returns the position behind the name of each option. The last option is STREAMS, unless one is wrong.
+    // Returns the position after the name of each option. The last option is STREAMS, unless one is wrong.
     private static Dictionary<string, int> FindOptions(byte[][] arguments)
     {
         var positions = new Dictionary<string, int>();
@@ -159,12 +159,12 @@ internal sealed class StreamReads
         }
 
         EntryStream stream = _context.OpenStream(keyIndex);
-        string sign = _context.OptionAt(idAt);
+        string idText = _context.OptionAt(idAt);
         CommandContext.Require(
-            sign != ">",
+            idText != ">",
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
         );
-        UInt128 id = sign == "$" ? stream.LastId : _context.IdAt(idAt);
+        UInt128 id = idText == "$" ? stream.LastId : _context.IdAt(idAt);
 
         // Otherwise the next attempt would resolve "$" again, and skip the entries that have woken it.
         _nextArguments[idAt] = Encoding.ASCII.GetBytes(id.ToText());
@@ -177,10 +177,10 @@ internal sealed class StreamReads
         int groupAt = _options["GROUP"];
         int keyAt = _keysAt + keyIndex;
         ConsumerGroup group = stream.FindGroup(_context[groupAt])
-            ?? throw new CommandException($"{_context.NoGroup(keyAt, groupAt)} in XREADGROUP with GROUP option");
-        string sign = _context.OptionAt(idAt);
+            ?? throw new CommandException($"{_context.NoGroupError(keyAt, groupAt)} in XREADGROUP with GROUP option");
+        string idText = _context.OptionAt(idAt);
         CommandContext.Require(
-            sign != "$",
+            idText != "$",
             "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer "
                 + "by specifying a proper ID, or use the > ID to get new messages. "
                 + "The $ ID would just return an empty result set."
@@ -190,7 +190,7 @@ internal sealed class StreamReads
         int count = Math.Clamp(group.MaxDeliveriesTo(consumer) - _writtenRecords, 1, _count);
         bool isFound = true;
         group.TouchConsumer(consumer, _context.Now);
-        if (sign == ">")
+        if (idText == ">")
         {
             isFound = WriteRecords(stream.Entries.After(group.LastId).Take(count), DeliverNew);
         }
@@ -231,7 +231,7 @@ internal sealed class StreamReads
     // Returns whether there was a record.
     private bool WriteRecords(IEnumerable<StreamRecord> records, Action<StreamRecord> write)
     {
-        records = records.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < FullReplyBytes);
+        records = records.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < SoftMaxReplyBytes);
         int count = (int)Reply.Records(records, write);
         _writtenRecords += count;
         return count > 0;

@@ -62,13 +62,13 @@ internal static class StreamReplies
             return count;
         }
 
-        /// <summary>Inserts a header that is known only after the bytes behind it were written.</summary>
+        /// <summary>Inserts a header that is known only after the bytes after it were written.</summary>
         public void InsertAt(int position, Action writeHeader)
         {
-            byte[] behind = reply.Written[position..].ToArray();
+            byte[] tail = reply.Written[position..].ToArray();
             reply.Truncate(position);
             writeHeader();
-            reply.Raw(behind);
+            reply.Raw(tail);
         }
     }
 }

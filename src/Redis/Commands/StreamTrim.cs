@@ -28,12 +28,12 @@ internal sealed class StreamTrim
         );
     }
 
-    /// <summary>The position of the first argument behind the options.</summary>
+    /// <summary>The position of the first argument after the options.</summary>
     public int End { get; private set; } = 2;
 
     public bool HasStrategy => _countExcess is not null;
 
-    public bool MustExist { get; private set; }
+    public bool HasNoMkStream { get; private set; }
 
     /// <summary>Trims a stream, and returns the number of removed entries.</summary>
     public long Apply(EntryStream stream)
@@ -41,7 +41,7 @@ internal sealed class StreamTrim
         long count = _countExcess?.Invoke(stream) ?? 0;
         if (_isApproximate)
         {
-            // The last block counts as whole, as in Redis.
+            // As in Redis, "~" removes only whole blocks of entries, unless it empties the stream.
             long limit = CollectionCommands.LimitOf(_limit ?? DefaultLimitEntries);
             bool removesAll = count == stream.Length && count <= limit;
             count = removesAll ? count : Math.Min(stream.RoundToBlocks(count), limit);
@@ -73,7 +73,7 @@ internal sealed class StreamTrim
                 CommandContext.Require(_limit >= 0, "ERR The LIMIT argument must be >= 0.");
                 return true;
             case "NOMKSTREAM":
-                MustExist = true;
+                HasNoMkStream = true;
                 return true;
             default:
                 return false;
@@ -86,8 +86,8 @@ internal sealed class StreamTrim
             !HasStrategy,
             "ERR syntax error, MAXLEN and MINID options at the same time are not compatible"
         );
-        string sign = context.OptionAt(End + 1);
-        _isApproximate = sign == "~";
-        End += sign is "~" or "=" ? 2 : 1;
+        string modifier = context.OptionAt(End + 1);
+        _isApproximate = modifier == "~";
+        End += modifier is "~" or "=" ? 2 : 1;
     }
 }

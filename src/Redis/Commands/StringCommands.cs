@@ -10,10 +10,10 @@ namespace Diststore.Redis.Commands;
 internal static class StringCommands
 {
     private const CommandFlags Write = CommandFlags.Write;
-    private const CommandFlags Updates = ReadsValues | Grows;
+    private const CommandFlags ReadsAndGrows = ReadsValues | Grows;
 
     // As for counters of the HTTP API.
-    private const string NumberType = "text/plain";
+    private const string NumberMediaType = "text/plain";
 
     public static readonly DataCommandSpec[] Specs =
     [
@@ -29,16 +29,16 @@ internal static class StringCommands
         new("setnx", 3, Write | Grows, SetManyIfAbsent),
         new("mset", -3, Write | Grows, SetMany, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
         new("msetnx", -3, Write | Grows, SetManyIfAbsent, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
-        new("getset", 3, Write | Updates, GetAndSet),
+        new("getset", 3, Write | ReadsAndGrows, GetAndSet),
         new("getdel", 2, Write | ReadsValues | Removes, GetAndDelete),
         new("getex", -2, Write | ReadsValues, GetAndExpire),
-        new("append", 3, Write | Updates, static context => Overwrite(context, LengthOf(context), context[2])),
-        new("setrange", 4, Write | Updates, SetRange),
-        new("incr", 2, Write | Updates, static context => Add(context, step: 1)),
-        new("decr", 2, Write | Updates, static context => Add(context, step: -1)),
-        new("incrby", 3, Write | Updates, static context => Add(context, context.IntegerAt(2))),
-        new("decrby", 3, Write | Updates, Subtract),
-        new("incrbyfloat", 3, Write | Updates, AddFloat),
+        new("append", 3, Write | ReadsAndGrows, static context => Overwrite(context, LengthOf(context), context[2])),
+        new("setrange", 4, Write | ReadsAndGrows, SetRange),
+        new("incr", 2, Write | ReadsAndGrows, static context => Add(context, amount: 1)),
+        new("decr", 2, Write | ReadsAndGrows, static context => Add(context, amount: -1)),
+        new("incrby", 3, Write | ReadsAndGrows, static context => Add(context, context.IntegerAt(2))),
+        new("decrby", 3, Write | ReadsAndGrows, Subtract),
+        new("incrbyfloat", 3, Write | ReadsAndGrows, AddFloat),
     ];
 
     /// <summary>Replaces a key of any type with a string. Deletes the key if the expiry has passed.</summary>
@@ -55,11 +55,11 @@ internal static class StringCommands
     }
 
     /// <summary>Changes the first key, which is a string or missing. It keeps its expiry and its media type.</summary>
-    public static void Update(CommandContext context, byte[] value, string? typeIfNew = null)
+    public static void Update(CommandContext context, byte[] value, string? mediaTypeIfNew = null)
     {
         RequireLength(context, value.Length);
         EntryHeader? header = context.FindKey();
-        context.Keys.Put(context.Key, value, header?.Format ?? typeIfNew, header?.ExpiresAt);
+        context.Keys.Put(context.Key, value, header?.Format ?? mediaTypeIfNew, header?.ExpiresAt);
     }
 
     /// <summary>Returns a copy of a value that may be changed. Zeros extend it to a minimum length.</summary>
@@ -90,7 +90,7 @@ internal static class StringCommands
         }
     }
 
-    // Needs no value.
+    // Reads only the entry's header.
     private static int LengthOf(CommandContext context)
     {
         CommandContext.Require(context.KindOf(context.Key) == ValueKind.String, Errors.WrongType);
@@ -206,7 +206,7 @@ internal static class StringCommands
         context.Reply.Integer(areAbsent);
     }
 
-    // Redis finds this only when the command runs, so it does not abort a transaction.
+    // Redis detects a missing value only when the command runs, so it does not abort a transaction.
     private static void RequirePairs(CommandContext context) => context.RequireArity(context.Count % 2 == 1);
 
     private static void ReplacePairs(CommandContext context)
@@ -272,19 +272,19 @@ internal static class StringCommands
 
     private static void Subtract(CommandContext context)
     {
-        long step = context.IntegerAt(2);
-        CommandContext.Require(step != long.MinValue, "ERR decrement would overflow");
-        Add(context, -step);
+        long amount = context.IntegerAt(2);
+        CommandContext.Require(amount != long.MinValue, "ERR decrement would overflow");
+        Add(context, -amount);
     }
 
-    private static void Add(CommandContext context, long step)
+    private static void Add(CommandContext context, long amount)
     {
         CommandContext.Require(
             Numbers.TryParse(context.StringOf(context.Key) ?? "0"u8, out long number),
             Errors.NotAnInteger
         );
-        CommandContext.RequireNoError(Numbers.AddOrGetError(number, step, out long sum));
-        Update(context, IntegerValue.Format(sum), NumberType);
+        CommandContext.RequireNoError(Numbers.AddOrGetError(number, amount, out long sum));
+        Update(context, IntegerValue.Format(sum), NumberMediaType);
         context.Reply.Integer(sum);
     }
 
@@ -293,7 +293,7 @@ internal static class StringCommands
         CommandContext.RequireNoError(
             Numbers.AddOrGetError(context.StringOf(context.Key) ?? "0"u8, context[2], out byte[] sum)
         );
-        Update(context, sum, NumberType);
+        Update(context, sum, NumberMediaType);
         context.Reply.Bulk(sum);
     }
 

@@ -39,7 +39,7 @@ internal sealed record TimeUnit(int Length, bool IsRelative)
     }
 
     /// <summary>Returns a time in this unit, rounded.</summary>
-    public long CountTo(CommandContext context, DateTimeOffset time) =>
+    public long ToUnits(CommandContext context, DateTimeOffset time) =>
         (time.ToUnixTimeMilliseconds() - StartOf(context) + (Length / 2)) / Length;
 
     private long StartOf(CommandContext context) => IsRelative ? context.Now : 0;

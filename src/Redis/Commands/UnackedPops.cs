@@ -6,29 +6,29 @@ using Diststore.Redis.Types;
 namespace Diststore.Redis.Commands;
 
 /// <summary>
-/// An unacked pop is a deferred task with the elements that a blocking pop has taken. The client's process acknowledges
-/// it when the reply has arrived. Otherwise the primary requeues the elements. So a node that dies causes a duplicate,
-/// and no loss.
+/// An unacked pop is a <see cref="DeferredTask"/> with the elements that a blocking pop has taken. The node or gateway
+/// of the client acknowledges it when the reply has arrived. Otherwise the primary requeues the elements. So a node
+/// that dies causes a duplicate, and no loss.
 /// </summary>
 internal static class UnackedPops
 {
     /// <summary>The time after which a pop is requeued.</summary>
     public static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(10);
 
-    // The limits of one pop. One step must be able to put all elements back.
+    // The limits of one pop. One step of the deferred task must be able to put all elements back.
     private const int MaxElements = 1000;
     private const int MaxBytes = 2 << 20;
 
     private const int MaxPopsPerFlushStep = 4096;
 
-    /// <summary>Returns the beginning of the ids of a database's attempts.</summary>
+    /// <summary>Returns the id prefix of a database's unacked pops.</summary>
     public static string IdPrefixOf(int database) => $"{database}/";
 
     /// <summary>Returns the command that requeues a pop now, if it is still unacked.</summary>
     public static Command RequeueNow(string id) => new ResumeTask(TaskKind.RequeuePop, id);
 
     /// <summary>
-    /// Stores the next elements at a side, if the command may block. Returns how many elements the
+    /// Records an unacked pop of the elements at a side, if the command may block. Returns how many elements the
     /// command may take: at least one, and at most <paramref name="count"/>.
     /// </summary>
     public static long Add(CommandContext context, string key, Collection collection, Side side, long count)
@@ -40,9 +40,9 @@ internal static class UnackedPops
 
         var state = new PageWriter();
         state.Bytes(Encoding.UTF8.GetBytes(key));
-        state.Number(collection.Kind == ValueKind.List ? 0 : 1);
-        state.Number(side == Side.Left ? 0 : 1);
-        state.Number(collection.ExpiresAt?.UtcTicks ?? 0);
+        state.WriteVarint(collection.Kind == ValueKind.List ? 0 : 1);
+        state.WriteVarint(side == Side.Left ? 0 : 1);
+        state.WriteVarint(collection.ExpiresAt?.UtcTicks ?? 0);
         long taken = 0;
         int bytes = 0;
         foreach (Item item in ListCommands.ReadFrom(collection.Items, side, Math.Min(count, MaxElements)))
@@ -62,7 +62,7 @@ internal static class UnackedPops
         return taken;
     }
 
-    /// <summary>Evaluates an <see cref="ExtendPop"/>.</summary>
+    /// <summary>Evaluates an <see cref="ExtendAckDeadline"/>.</summary>
     public static void Extend(KeySpace keys, string id)
     {
         if (keys.ValueOf(KeyOf(id)) is { } state)
@@ -76,9 +76,9 @@ internal static class UnackedPops
     {
         var reader = new PageReader(state);
         string key = Encoding.UTF8.GetString(reader.Bytes().Span);
-        ValueKind kind = reader.Number() == 0 ? ValueKind.List : ValueKind.SortedSet;
-        Side side = reader.Number() == 0 ? Side.Left : Side.Right;
-        long expiryTicks = reader.Number();
+        ValueKind kind = reader.ReadVarint() == 0 ? ValueKind.List : ValueKind.SortedSet;
+        Side side = reader.ReadVarint() == 0 ? Side.Left : Side.Right;
+        long expiryTicks = reader.ReadVarint();
         var items = new Stack<Item>(); // the first element goes back last, and so is the first again
         while (!reader.IsAtEnd)
         {
@@ -119,8 +119,8 @@ internal static class UnackedPops
         return areAllBack ? null : $"{Uri.EscapeDataString(key)} has the member again";
     }
 
-    /// <summary>Evaluates a <see cref="FlushPops"/>, and returns its reply.</summary>
-    public static string Flush(KeySpace keys, FlushPops flush)
+    /// <summary>Evaluates a <see cref="DiscardUnackedPops"/>, and returns its reply.</summary>
+    public static string Flush(KeySpace keys, DiscardUnackedPops flush)
     {
         long usedBefore = keys.UsedBytes;
         HeaderPage page = keys.Scan(KeyOf(flush.IdPrefix), flush.After, MaxPopsPerFlushStep);

@@ -29,7 +29,7 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>The limit for the written bytes. A write beyond it throws <see cref="WorkLimitException"/>.</summary>
     public long MaxBytes { get; set; } = long.MaxValue;
 
-    /// <summary>The way in which the command of the first reply has ended. <see cref="Clear"/> resets it.</summary>
+    /// <summary>The status of the outermost command; a nested error leaves it. <see cref="Clear"/> resets it.</summary>
     public CommandStatus Outcome { get; set; }
 
     public int Length => _bytes.WrittenCount;

@@ -11,7 +11,7 @@ internal sealed class LuaJson(Lua lua, LuaLimits limits)
 {
     private const int SlotsPerLevel = 4; // on Lua's stack
 
-    /// <summary>Gets a text and the maximum depth. Pushes the value and returns true, or pushes the error.</summary>
+    /// <summary>Lua passes a text and a depth limit. Pushes the value and returns true, or pushes the error.</summary>
     public bool Decode()
     {
         var options = new JsonReaderOptions { MaxDepth = (int)lua.ToInteger(2) };

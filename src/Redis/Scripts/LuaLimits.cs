@@ -8,7 +8,7 @@ using KeraLua;
 namespace Diststore.Redis.Scripts;
 
 /// <summary>
-/// Creates an interpreter, and limits its time and memory. Lua raises errors by <c>longjmp</c>, which must not pass a
+/// Creates an interpreter, and limits its time and memory. Lua raises errors by <c>longjmp</c>, which must not unwind a
 /// frame of .NET. So .NET gets all the memory that it asks for, and only a hook that is written in Lua ends a script.
 /// Not thread-safe.
 /// </summary>
@@ -19,12 +19,12 @@ internal sealed class LuaLimits
     public const int MaxBytes = 64 << 20;
 
     /// <summary>
-    /// The keys of one table, apart from the elements of a list. If a table grows, one instruction inserts all its keys
+    /// The most keys in one table, apart from its array part. If a table grows, one instruction inserts all its keys
     /// again. A script can choose numbers that all collide then: 32,768 of them take 1.5 s.
     /// </summary>
     public const int MaxTableKeys = 1 << 14;
 
-    /// <summary>The time of a script, or of all scripts in a transaction.</summary>
+    /// <summary>The time limit of a script, or of all scripts in a transaction.</summary>
     public static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(200);
 
     // One instruction or call can read a whole string, at up to 15 ns for each byte. So strings have a limited length,
@@ -73,7 +73,7 @@ internal sealed class LuaLimits
         }
     }
 
-    /// <summary>Begins the time and the memory of a script.</summary>
+    /// <summary>Starts measuring the time and the memory of a script.</summary>
     public void Begin(CommandClock clock)
     {
         _stoppingHook ??= Lua.Hook;
@@ -148,7 +148,7 @@ internal sealed class LuaLimits
     // See lua_Alloc in the Lua reference manual.
     private static nint Allocate(nint state, nint block, nuint formerSize, nuint size)
     {
-        if (_current?.TryCount(isNew: block == 0, (long)formerSize, (long)Math.Min(size, int.MaxValue)) == false)
+        if (_current?.TryCountBytes(isNew: block == 0, (long)formerSize, (long)Math.Min(size, int.MaxValue)) == false)
         {
             return 0;
         }
@@ -163,7 +163,7 @@ internal sealed class LuaLimits
     }
 
     // For a new block, Lua passes the type of the object as the former size.
-    private bool TryCount(bool isNew, long formerSize, long size)
+    private bool TryCountBytes(bool isNew, long formerSize, long size)
     {
         LuaType type = isNew ? (LuaType)formerSize : LuaType.None;
         long growth = isNew ? size : size - formerSize;
@@ -193,10 +193,10 @@ internal sealed class LuaLimits
 
     private void CheckLargeBlock(LuaType type, long size)
     {
-        // A function of C can rebuild a table again and again.
+        // A C function can rehash a table again and again.
         CheckTime();
 
-        // A new block without a type is the buffer of a userdata, or has the places for 2^n keys of a table. A list
+        // A new block without a type is the buffer of a userdata, or has the slots for 2^n keys of a table. A list
         // that is created with exactly 3 * 2^n elements has such a size too, so it is refused from 49,152 on.
         (long keys, long rest) = Math.DivRem(size, TableKeyBytes);
         bool isForKeys = type == LuaType.Nil && _lastCreated != LuaType.UserData && rest == 0 && long.IsPow2(keys);

@@ -14,7 +14,7 @@ internal sealed class LuaSandbox
     // If the compiled scripts need more memory, they are all dropped.
     private const int MaxCompiledBytes = 16 << 20;
 
-    // Garbage is collected at once if the memory has grown by this much. Lua's own steps collect less than that.
+    // Garbage is collected at once if the memory has grown by this much. Smaller amounts are left to Lua's collector.
     private const int MaxGarbageBytes = 8 << 20;
 
     /// <summary>The files of the sandbox. Each becomes a global, which the later files can use.</summary>
@@ -167,7 +167,7 @@ internal sealed class LuaSandbox
         _bytesAfterCollection = _limits.Bytes;
     }
 
-    // redis.call: gets the protocol, and then the command.
+    // redis.call: Lua's stack has the RESP version, and then the command.
     private bool Execute()
     {
         _callReply.Clear();
@@ -197,6 +197,6 @@ internal sealed class LuaSandbox
         return true;
     }
 
-    // The reference is the script's place in Lua's registry.
+    // The reference is the script's index in Lua's registry.
     private readonly record struct Compiled(ScriptFlags Flags, int Reference);
 }

@@ -47,7 +47,7 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
     }
 
     private static DataCommandSpec EvalSpec(string name) =>
-        new(name, -3, CommandFlags.Script | CommandFlags.ReadsValues, Evaluate: null, KeySpec.CountedAt(2));
+        new(name, -3, CommandFlags.Script | CommandFlags.ReadsValues, Evaluate: null, KeySpec.NumKeysAt(2));
 
     private static DataCommandSpec ScriptSpec(string name, int arity) =>
         new($"script|{name}", arity, CommandFlags.Script, KeySpec: KeySpec.None);

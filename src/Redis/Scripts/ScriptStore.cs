@@ -17,8 +17,8 @@ internal readonly struct ScriptStore(KeySpace keys)
     /// <summary>The number of scripts of SCRIPT LOAD. Only SCRIPT FLUSH removes them.</summary>
     public const int MaxLoadedScripts = 2000;
 
-    /// <summary>The sources of one list, in bytes.</summary>
-    public const int MaxListedBytes = 16 << 20;
+    /// <summary>The maximum total size of the sources in one list, in bytes.</summary>
+    public const int MaxBytesPerList = 16 << 20;
 
     private const string Recent = SystemKeys.ScriptPrefix + "recent";
     private const string Loaded = SystemKeys.ScriptPrefix + "loaded";
@@ -47,7 +47,7 @@ internal readonly struct ScriptStore(KeySpace keys)
 
         // Only a script in the older half moves, so most calls write nothing.
         ReadOnlySpan<byte> newer = recent.AsSpan(at + ItemBytes);
-        if (!Fits(newer, MaxRecentScripts / 2, MaxListedBytes / 2))
+        if (!Fits(newer, MaxRecentScripts / 2, MaxBytesPerList / 2))
         {
             keys.Put(Recent, [.. recent.AsSpan(0, at), .. newer, .. recent.AsSpan(at, ItemBytes)]);
         }
@@ -59,7 +59,7 @@ internal readonly struct ScriptStore(KeySpace keys)
     public void AddRecent(string digest, byte[] source)
     {
         byte[] recent = Append(Recent, digest, source);
-        while (!Fits(recent, MaxRecentScripts, MaxListedBytes))
+        while (!Fits(recent, MaxRecentScripts, MaxBytesPerList))
         {
             DeleteSource(recent);
             recent = recent[ItemBytes..];
@@ -78,8 +78,8 @@ internal readonly struct ScriptStore(KeySpace keys)
 
         byte[] loaded = Append(Loaded, digest, source);
         CommandContext.Require(
-            Fits(loaded, MaxLoadedScripts, MaxListedBytes),
-            $"ERR at most {MaxLoadedScripts} scripts or {MaxListedBytes >> 20} MiB can be loaded; use SCRIPT FLUSH"
+            Fits(loaded, MaxLoadedScripts, MaxBytesPerList),
+            $"ERR at most {MaxLoadedScripts} scripts or {MaxBytesPerList >> 20} MiB can be loaded; use SCRIPT FLUSH"
         );
         keys.Put(Loaded, loaded);
 

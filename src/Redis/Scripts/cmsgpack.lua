@@ -29,18 +29,18 @@ end
 local function pack_number(number)
   local integer = math.tointeger(number)
   if not integer then
-    local is_short = unpack('f', pack('f', number)) == number
-    return is_short and pack('>Bf', FLOAT32, number) or pack('>Bd', FLOAT64, number)
+    local fits_float32 = unpack('f', pack('f', number)) == number
+    return fits_float32 and pack('>Bf', FLOAT32, number) or pack('>Bd', FLOAT64, number)
   elseif integer >= FIRST_NEGATIVE - 0x100 and integer <= 0x7f then
     return pack('b', integer)
   end
 
-  for step = 0, 3 do
-    local bytes = 1 << step
+  for log2_bytes = 0, 3 do
+    local bytes = 1 << log2_bytes
     if integer >= 0 and integer >> (8 * bytes) == 0 then
-      return pack('>BI' .. bytes, UNSIGNED + step, integer)
+      return pack('>BI' .. bytes, UNSIGNED + log2_bytes, integer)
     elseif integer < 0 and ~integer >> (8 * bytes - 1) == 0 then
-      return pack('>Bi' .. bytes, SIGNED + step, integer)
+      return pack('>Bi' .. bytes, SIGNED + log2_bytes, integer)
     end
   end
 end
@@ -149,9 +149,9 @@ end
 
 readers[FLOAT32] = number_reader('>f')
 readers[FLOAT64] = number_reader('>d')
-for step = 0, 3 do
-  readers[UNSIGNED + step] = number_reader('>I' .. (1 << step))
-  readers[SIGNED + step] = number_reader('>i' .. (1 << step))
+for log2_bytes = 0, 3 do
+  readers[UNSIGNED + log2_bytes] = number_reader('>I' .. (1 << log2_bytes))
+  readers[SIGNED + log2_bytes] = number_reader('>i' .. (1 << log2_bytes))
 end
 
 for family, read_content in pairs({ [STRING] = read_string, [ARRAY] = read_array, [MAP] = read_map }) do

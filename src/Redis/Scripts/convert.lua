@@ -13,7 +13,7 @@ function convert.fail(form, ...)
   error(string.format(form, ...), 0)
 end
 
-function convert.normal(number)
+function convert.normalize_number(number)
   if number >= -MAX_EXACT_INTEGER and number <= MAX_EXACT_INTEGER then
     return number // 1 == number and number // 1 | 0 or number
   end
@@ -24,7 +24,7 @@ end
 function convert.to_number(value)
   local number = tonumber(value)
   if number then
-    return convert.normal(number)
+    return convert.normalize_number(number)
   end
   if type(value) ~= 'string' or #value > MAX_NUMBER_WORD_BYTES then
     return nil

@@ -74,7 +74,7 @@ local function read_item(pattern, at, program, open)
 end
 
 -- Returns a pattern for a run of the bytes with which no match can begin; nil if there is no such pattern.
-local function gap_before(program)
+local function skip_pattern_of(program)
   for _, item in ipairs(program) do
     if not item.capture then
       local class = item.class
@@ -112,7 +112,7 @@ local function compile(pattern)
   elseif program.captures > MAX_CAPTURES then
     fail('too many captures')
   end
-  program.gap = not program.is_anchored and gap_before(program)
+  program.skip_pattern = not program.is_anchored and skip_pattern_of(program)
   programs[pattern] = program
   return program
 end
@@ -194,8 +194,8 @@ end
 local function search(text, program, at)
   local bounds = {}
   while at <= #text + 1 do
-    if program.gap then
-      at = skip(text, program.gap, at)
+    if program.skip_pattern then
+      at = skip(text, program.skip_pattern, at)
     end
     local after = match_items(text, program, 1, at, bounds)
     if after then

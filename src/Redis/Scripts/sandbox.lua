@@ -1,5 +1,5 @@
 -- Builds the globals that scripts see, and defines compile() and run() for LuaSandbox.cs, which limits memory and time.
--- The real globals are only for these files: each file is one, and so is each function of LuaSandbox.cs.
+-- The real globals are only for these files: one for each file, and one for each function of LuaSandbox.cs.
 --
 -- Nothing can interrupt an instruction or a function of C. These rules keep each of them short:
 --   1. The time is checked between instructions, and at each large allocation. Large values cause more checks.
@@ -14,7 +14,7 @@ local SOURCE_PIECE_BYTES = 128
 local MAX_LEVELS_TO_SCRIPT = 20
 local CHUNK_NAME = '@user_script'
 local READ_ONLY_ERROR = 'Attempt to modify a readonly table'
-local MISSING = { coroutine = true, getfenv = true, setfenv = true, newproxy = true }
+local UNSUPPORTED_GLOBALS = { coroutine = true, getfenv = true, setfenv = true, newproxy = true }
 
 local fail, type, execute = convert.fail, type, execute
 
@@ -121,7 +121,7 @@ globals._G = environment
 
 setmetatable(globals, {
   __index = function(_, name)
-    local hint = MISSING[name] and ', which Redis has, but Diststore has not' or ''
+    local hint = UNSUPPORTED_GLOBALS[name] and ', which Redis has, but Diststore has not' or ''
     error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'" .. hint, 2)
   end,
 })

@@ -1,7 +1,7 @@
 -- The libraries string, table and math, as in Lua 5.1. See sandbox.lua for the rules that keep each step short.
 local MAX_ELEMENTS = 1 << 22 -- of a table with holes; a full one of this length exceeds the memory
 
-local fail, normal = convert.fail, convert.normal
+local fail, normalize_number = convert.fail, convert.normalize_number
 local number, integer, text_of = convert.number, convert.integer, convert.text
 local type, select, number_type = type, select, math.type
 
@@ -76,7 +76,7 @@ for name, operate in pairs(OPERATORS) do
     if not a or not b then
       error('attempt to perform arithmetic on a ' .. type(a and right or left) .. ' value', 2)
     end
-    return normal(operate(a + 0.0, b + 0.0))
+    return normalize_number(operate(a + 0.0, b + 0.0))
   end
 end
 debug.setmetatable('', string_metatable)
@@ -179,7 +179,7 @@ for name in string.gmatch('abs acos asin atan ceil cos deg exp floor log rad sin
 end
 for name, calculate in pairs(UNARY) do
   maths[name] = function(x)
-    return normal(calculate(number(x) + 0.0))
+    return normalize_number(calculate(number(x) + 0.0))
   end
 end
 
@@ -192,13 +192,13 @@ local BINARY = {
 }
 for name, calculate in pairs(BINARY) do
   maths[name] = function(a, b)
-    return normal(calculate(number(a) + 0.0, number(b) + 0.0))
+    return normalize_number(calculate(number(a) + 0.0, number(b) + 0.0))
   end
 end
 
 function maths.modf(x)
   local whole, fraction = math.modf(number(x))
-  return normal(whole), normal(fraction)
+  return normalize_number(whole), normalize_number(fraction)
 end
 
 for name, choose in pairs({ min = math.min, max = math.max }) do
@@ -208,7 +208,7 @@ for name, choose in pairs({ min = math.min, max = math.max }) do
     for i = 2, values.n do
       chosen = choose(chosen, number(values[i]))
     end
-    return normal(chosen)
+    return normalize_number(chosen)
   end
 end
 

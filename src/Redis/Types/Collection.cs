@@ -11,8 +11,8 @@ namespace Diststore.Redis.Types;
 /// <remarks>A new instance is empty. If it is changed and saved, it replaces the key.</remarks>
 internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int pageBytes)
 {
-    // Hashes and sets stay inline for longer, so that local caches can serve sessions and flags.
-    private const int PagesInInlineTable = 16;
+    // Hashes and sets stay inline up to a larger size, so that local caches can serve web sessions and feature flags.
+    private const int MaxInlinePagesOfHashOrSet = 16;
 
     private readonly PageTree?[] _trees = new PageTree?[CollectionValues.TreeCountOf(kind)];
     private RootPage[]? _inlineRoots; // null if the key is paged, or does not exist
@@ -24,7 +24,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     public DateTimeOffset? ExpiresAt { get; set; }
 
     /// <summary>The size at which a page is split.</summary>
-    public int PageBytes => pageBytes;
+    public int PageSplitBytes => pageBytes;
 
     /// <summary>The id in the keys of the pages; null if the collection is not paged.</summary>
     public string? TreeId { get; private set; }
@@ -67,7 +67,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         return collection;
     }
 
-    /// <summary>Opens the trees of a paged collection without its tree reference, which may have moved.</summary>
+    /// <summary>Opens the trees of a paged collection by their id, because its key may have been renamed.</summary>
     public static Collection OpenTrees(KeySpace keys, string treeId, ValueKind kind, int pageBytes) =>
         new(keys, key: "", kind, pageBytes) { TreeId = treeId };
 
@@ -78,12 +78,12 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     /// <summary>Stores a copy with pages of its own under another key, with the same expiry.</summary>
     public void CopyTo(string target)
     {
-        var copy = new Collection(Keys, target, Kind, PageBytes) { ExpiresAt = ExpiresAt };
+        var copy = new Collection(Keys, target, Kind, PageSplitBytes) { ExpiresAt = ExpiresAt };
         for (int i = 0; i < _trees.Length; i++)
         {
             PageTree source = TreeAt(i);
             PageTree tree = copy.TreeAt(i);
-            tree.Root.Seed = source.Root.Seed;
+            tree.Root.HashSeed = source.Root.HashSeed;
             foreach (Item item in source.Read(rank: 0, source.Count))
             {
                 tree.Insert(tree.Count, item);
@@ -131,7 +131,7 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         Keys.Put(key, value: [], format with { Tree = TreeId }, ExpiresAt);
         if (HasNewStaleIndexItems)
         {
-            TreeTasks.AddIndexCleaning(Keys, TreeId);
+            TreeTasks.DeferIndexCleaning(Keys, TreeId);
         }
     }
 
@@ -143,8 +143,8 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         {
             var pages = new StoredPages(this, index);
             RootPage? root = TreeId is null ? _inlineRoots?[index] : pages.ReadRoot();
-            int maxPages = Kind is ValueKind.Hash or ValueKind.Set ? PagesInInlineTable : 1;
-            _trees[index] = new PageTree(pages, root ?? new RootPage(), maxPages * PageBytes);
+            int maxPages = Kind is ValueKind.Hash or ValueKind.Set ? MaxInlinePagesOfHashOrSet : 1;
+            _trees[index] = new PageTree(pages, root ?? new RootPage(), maxPages * PageSplitBytes);
         }
 
         return _trees[index]!;

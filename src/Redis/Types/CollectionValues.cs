@@ -22,7 +22,7 @@ internal enum ValueKind : byte
 /// <summary>The format of the values that are no strings (<c>docs/formats.md</c>).</summary>
 internal static class CollectionValues
 {
-    /// <summary>The bytes of the hash in front of a field, in the key of an item.</summary>
+    /// <summary>The length of the hash code in front of a field, in the key of an item.</summary>
     public const int HashBytes = sizeof(uint);
 
     /// <summary>The bytes of the score in front of a member, in the key of an item.</summary>
@@ -48,14 +48,14 @@ internal static class CollectionValues
         return TreeCountOf(kind) == 1 ? [RootPage.Read(reader)] : [RootPage.Read(reader), RootPage.Read(reader)];
     }
 
-    /// <summary>Returns a number whose order is that of the scores. Both zeros have the same one.</summary>
-    public static ulong OrderOf(double score)
+    /// <summary>Returns a number whose order is that of the scores. 0.0 and -0.0 have the same one.</summary>
+    public static ulong SortableBitsOf(double score)
     {
         ulong bits = BitConverter.DoubleToUInt64Bits(score + 0.0);
         return score < 0 ? ~bits : bits | SignBit;
     }
 
-    /// <summary>Reads the score whose <see cref="OrderOf"/> the bytes begin with.</summary>
+    /// <summary>Reads the score whose <see cref="SortableBitsOf"/> the bytes begin with.</summary>
     public static double ReadScore(ReadOnlySpan<byte> bytes)
     {
         ulong order = BinaryPrimitives.ReadUInt64BigEndian(bytes);

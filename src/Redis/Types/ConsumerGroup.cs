@@ -8,10 +8,11 @@ namespace Diststore.Redis.Types;
 /// </summary>
 internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
 {
-    // An attempt that gets no entry is recorded only this often. Otherwise each would be a write, and wake all readers.
-    private const long AttemptResolutionMilliseconds = 5000;
+    // An empty read updates the seen-time only this often. Otherwise each would be a write, and wake all readers.
+    private const long SeenTimeResolutionMilliseconds = 5000;
 
-    // Each delivery stores the names of the group and the consumer. For each so many bytes, it counts once more.
+    // Each delivery stores the names of the group and the consumer. For each so many bytes, it counts as one more
+    // delivery toward the limit of a read.
     private const int NameBytesPerDelivery = 256;
 
     private readonly StreamTable _pendingByConsumer = stream.Table(StreamTableKind.PendingByConsumer).Of(record.Name);
@@ -30,18 +31,18 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
 
     public StreamTable Pending { get; } = stream.Table(StreamTableKind.PendingByGroup).Of(record.Name);
 
-    /// <summary>The number of entries behind <see cref="LastId"/>; null if it is unknown.</summary>
+    /// <summary>The number of entries after <see cref="LastId"/>; null if it is unknown.</summary>
     public long? Lag
     {
         get
         {
-            long read = IsCounted ? ReadCount : stream.CountAddedUpTo(LastId);
+            long read = IsReadCountValid ? ReadCount : stream.CountAddedUpTo(LastId);
             return read == StreamRecord.Unknown ? null : stream.AddedCount - read;
         }
     }
 
-    // True if no entry behind LastId was removed. Otherwise counting the deliveries would miss that entry.
-    private bool IsCounted =>
+    // True if no entry after LastId was removed. Otherwise counting the deliveries would miss that entry.
+    private bool IsReadCountValid =>
         ReadCount != StreamRecord.Unknown
         && stream.Length > 0
         && LastId >= stream.FirstId
@@ -56,7 +57,7 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
     /// <summary>Moves the group to the next entry.</summary>
     public void Advance(UInt128 id)
     {
-        ReadCount = IsCounted ? ReadCount + 1 : stream.CountAddedUpTo(id);
+        ReadCount = IsReadCountValid ? ReadCount + 1 : stream.CountAddedUpTo(id);
         LastId = id;
     }
 
@@ -67,7 +68,7 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
     public void TouchConsumer(byte[] consumer, long now, bool isActive = false)
     {
         StreamRecord? known = Consumers.Find(consumer);
-        if (isActive || known is null || Math.Abs(now - known.Time) >= AttemptResolutionMilliseconds)
+        if (isActive || known is null || Math.Abs(now - known.Time) >= SeenTimeResolutionMilliseconds)
         {
             long activeTime = known?.ActiveTime ?? StreamRecord.Unknown;
             Consumers.Set(new StreamRecord(consumer, Parts: [], Count: 0, now, isActive ? now : activeTime));
@@ -99,18 +100,18 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
     /// <summary>Removes a consumer with its pending entries, and returns their number.</summary>
     public long RemoveConsumer(byte[] consumer)
     {
-        StreamTable own = PendingOf(consumer);
-        long count = own.Count;
+        StreamTable consumerPending = PendingOf(consumer);
+        long count = consumerPending.Count;
         if (count == Pending.Count)
         {
             Pending.Clear();
         }
         else
         {
-            own.All.ToList().ForEach(pending => Pending.Remove(pending.Name));
+            consumerPending.All.ToList().ForEach(pending => Pending.Remove(pending.Name));
         }
 
-        own.Clear();
+        consumerPending.Clear();
         Consumers.Remove(consumer);
         return count;
     }

@@ -16,7 +16,8 @@ internal enum StreamTableKind : byte
 /// </summary>
 internal sealed class EntryStream
 {
-    // An approximate trim removes whole blocks of entries. So most additions leave the first leaf alone.
+    // An approximate trim rounds the number of removed entries down to a multiple of this, called a block. So most
+    // additions leave the first leaf alone.
     private const int EntriesPerBlock = 100;
 
     private readonly Collection _collection;
@@ -100,8 +101,8 @@ internal sealed class EntryStream
     /// <summary>Returns how many of the first <paramref name="count"/> entries form whole blocks.</summary>
     public long RoundToBlocks(long count)
     {
-        // A hundred long entries would keep far more than the client has asked for.
-        bool isExact = count <= 0 || _collection.Items[Length - 1].SizeBytes > _collection.PageBytes;
+        // A block of large entries would keep far more bytes than the client has asked for.
+        bool isExact = count <= 0 || _collection.Items[Length - 1].SizeBytes > _collection.PageSplitBytes;
         return isExact ? count : count - ((RemovedCount + count) % EntriesPerBlock);
     }
 
@@ -115,7 +116,7 @@ internal sealed class EntryStream
         }
     }
 
-    /// <summary>Returns whether XDEL has left a gap among the entries, at or behind an id.</summary>
+    /// <summary>Returns whether XDEL has left a gap among the entries, at or after an id.</summary>
     public bool HasGapFrom(UInt128 id) => MaxDeletedId >= id && MaxDeletedId >= FirstId;
 
     /// <summary>

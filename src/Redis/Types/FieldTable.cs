@@ -9,7 +9,7 @@ internal readonly record struct Field(ReadOnlyMemory<byte> Name, ReadOnlyMemory<
 
 /// <summary>
 /// Fields with values in a <see cref="PageTree"/>: a hash, a set, or the index of a sorted set. The key of an item is a
-/// hash of the field, and then the field. The hash is also the cursor of a scan. Its seed is random, so a client cannot
+/// hash code of the field, then the field. That code is also the scan cursor. Its seed is random, so a client cannot
 /// choose fields that all have one cursor.
 /// </summary>
 /// <param name="collection">The collection.</param>
@@ -36,7 +36,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     /// <summary>Returns all fields. The table must not change meanwhile.</summary>
     public IEnumerable<Field> All() => tree.Read(rank: 0, Count).Select(FieldOf);
 
-    /// <summary>Returns whether a field exists, without reading a long value.</summary>
+    /// <summary>Returns whether a field exists, without reading a large value.</summary>
     public bool Contains(ReadOnlySpan<byte> name) => TryFind(KeyOf(name), out _);
 
     public bool TryGet(ReadOnlySpan<byte> name, out ReadOnlyMemory<byte> value)
@@ -51,7 +51,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     {
         if (Count == 0)
         {
-            tree.Root.Seed = collection.Keys.Random.NextInt64();
+            tree.Root.HashSeed = collection.Keys.Random.NextInt64();
         }
 
         byte[] key = KeyOf(name);
@@ -118,7 +118,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
         uint lastHash = 0;
         foreach (Item item in tree.Read(rank, Count - rank))
         {
-            // Fields with the same hash have the same cursor, so they stay together.
+            // Fields with the same hash code have the same cursor, so they stay together.
             uint hash = BinaryPrimitives.ReadUInt32BigEndian(item.Key.Span);
             if ((fields.Count >= count || bytes >= MaxScanBytes) && hash != lastHash)
             {
@@ -143,7 +143,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     {
         collection.Keys.CountWork(KeySpace.LookupWork + name.Length);
         byte[] key = new byte[HashBytes + name.Length];
-        BinaryPrimitives.WriteUInt32BigEndian(key, (uint)XxHash3.HashToUInt64(name, tree.Root.Seed));
+        BinaryPrimitives.WriteUInt32BigEndian(key, (uint)XxHash3.HashToUInt64(name, tree.Root.HashSeed));
         name.CopyTo(key.AsSpan(HashBytes));
         return key;
     }

@@ -2,7 +2,7 @@ namespace Diststore.Redis.Types;
 
 /// <summary>
 /// A page of a B+tree (<c>docs/formats.md</c>). A leaf has items, and an inner page has children. An inner page stores
-/// the number, count, size and first key of each child. So these are known before the child is loaded.
+/// the page number, item count, size and first key of each child. So these are known before the child is loaded.
 /// </summary>
 /// <param name="height">The distance to the leaves; 0 for a leaf.</param>
 internal sealed class Page(int height)
@@ -32,7 +32,7 @@ internal sealed class Page(int height)
     /// <summary>The beginning of the key of the first item in or below this page.</summary>
     public ReadOnlyMemory<byte> FirstKey { get; private set; }
 
-    /// <summary>The approximate size of this page's place in its parent, in bytes.</summary>
+    /// <summary>The approximate size of the reference to this page in its parent, in bytes.</summary>
     public int SizeInParent => ChildBytes + FirstKey.Length;
 
     /// <summary>True if <see cref="Items"/> or <see cref="Children"/> has the content.</summary>
@@ -93,7 +93,7 @@ internal sealed class Page(int height)
     {
         if (IsLeaf)
         {
-            writer.Number(Items.Count);
+            writer.WriteVarint(Items.Count);
             foreach (Item item in Items)
             {
                 writer.Bytes(item.Key.Span);
@@ -103,12 +103,12 @@ internal sealed class Page(int height)
             return;
         }
 
-        writer.Number(Children.Count);
+        writer.WriteVarint(Children.Count);
         foreach (Page child in Children)
         {
-            writer.Number(child.Number);
-            writer.Number(child.Count);
-            writer.Number(child.SizeBytes);
+            writer.WriteVarint(child.Number);
+            writer.WriteVarint(child.Count);
+            writer.WriteVarint(child.SizeBytes);
             writer.Bytes(child.FirstKey.Span);
         }
     }
@@ -146,9 +146,9 @@ internal sealed class Page(int height)
     private Page ReadChild(PageReader reader) =>
         new(height - 1)
         {
-            Number = reader.Number(),
-            Count = reader.Number(),
-            SizeBytes = (int)reader.Number(),
+            Number = reader.ReadVarint(),
+            Count = reader.ReadVarint(),
+            SizeBytes = (int)reader.ReadVarint(),
             FirstKey = reader.Bytes(),
         };
 

@@ -12,7 +12,7 @@ internal sealed class PageReader(byte[] bytes)
 
     public bool IsAtEnd => _position == bytes.Length;
 
-    public long Number()
+    public long ReadVarint()
     {
         long number = 0;
         for (int shift = 0; shift <= MaxShift && !IsAtEnd; shift += 7)
@@ -32,7 +32,7 @@ internal sealed class PageReader(byte[] bytes)
     /// <summary>Reads a number of bytes or items, which cannot exceed the bytes that are left.</summary>
     public int Length()
     {
-        long length = Number();
+        long length = ReadVarint();
         return length <= bytes.Length - _position ? (int)length : throw new FormatException("a length is too large");
     }
 

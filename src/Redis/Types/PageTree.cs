@@ -3,19 +3,19 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Redis.Types;
 
 /// <summary>
-/// A counted B+tree: a sequence of items, each with a rank from 0. Inner pages count the items of each child, so a rank
-/// costs one page on each level. If the caller keeps the items in the order of their keys, so does a key. Pages are
+/// A counted B+tree: a sequence of items, each with a rank from 0. Inner pages count the items of each child, so a
+/// lookup by rank reads one page on each level. So does a lookup by key, if the items are sorted by key. Pages are
 /// loaded on demand. Changes stay in memory until <see cref="Collection.Save"/>.
 /// </summary>
 /// <param name="pages">The stored pages.</param>
 /// <param name="root">The root page.</param>
-/// <param name="maxLoneLeafBytes">The size up to which the tree stays a single leaf.</param>
-internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeafBytes)
+/// <param name="maxSingleLeafBytes">The size up to which the tree stays a single leaf.</param>
+internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLeafBytes)
 {
     // An inner page is split only if it has this many children. Otherwise long keys could make the tree ever higher.
     private const int MinChildrenToSplit = 4;
 
-    // The work of a command with an item that it reads, besides that for the bytes.
+    // The fixed cost of reading an item, for KeySpace.CountWork. The item's size is added to it.
     private const int ItemWork = 64;
 
     private static readonly Comparer<Item> ByKey = Comparer<Item>.Create(
@@ -33,10 +33,10 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
     public bool IsLeaf => root.Page.IsLeaf;
 
     /// <summary>The bytes that a single leaf can still take before it is split.</summary>
-    public int FreeBytesOfLeaf => maxLoneLeafBytes - root.Page.SizeBytes;
+    public int FreeBytesOfLeaf => maxSingleLeafBytes - root.Page.SizeBytes;
 
     // Pages are split into pieces of this size, and merged up to it. The rest of a page is room for new items.
-    private int FillBytes => pages.PageBytes / 4 * 3;
+    private int FillBytes => pages.PageSplitBytes / 4 * 3;
 
     /// <summary>Returns the item with a rank below <see cref="Count"/>.</summary>
     public Item this[long rank]
@@ -44,7 +44,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
         get
         {
             Page leaf = FindLeaf(rank, out int index);
-            return Counted(leaf.Items[index]);
+            return ChargeForRead(leaf.Items[index]);
         }
     }
 
@@ -69,7 +69,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
             page = children[index];
         }
 
-        // A long item has a leaf of its own. Its key is usually known without reading that leaf.
+        // An item that fills a page has a leaf of its own. Its key is usually known without reading that leaf.
         if (page.Count == 1)
         {
             int order = CompareFirstKey(page, key.Span);
@@ -102,7 +102,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
             List<Item> items = leaf.Items;
             for (; count > 0 && index >= 0 && index < items.Count; index += step)
             {
-                yield return Counted(items[index]);
+                yield return ChargeForRead(items[index]);
                 rank += step;
                 count--;
             }
@@ -147,7 +147,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
 
     /// <summary>
     /// Returns the approximate size of a page with all pages below it. Reads no leaf, because its parent has its size.
-    /// Of the other children of a page, reads about <paramref name="samples"/>, or all for 0.
+    /// Of children that are inner pages, reads about <paramref name="samples"/>, or all for 0.
     /// </summary>
     public long MeasureBytes(Page page, long samples)
     {
@@ -184,7 +184,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
     public void MarkChanged()
     {
         IsChanged = true;
-        root.StoredAs = null; // otherwise the next command could get a change that was never saved
+        root.CachedEncoding = null; // otherwise the next command could get a change that was never saved
     }
 
     /// <summary>Stores the changed pages, once, and frees those that were removed.</summary>
@@ -196,7 +196,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
         }
     }
 
-    // Returns the index of the child that has a rank, and makes the rank count from that child. The rank behind the
+    // Returns the index of the child that has a rank, and makes the rank count from that child. The rank after the
     // last item belongs to the last child.
     private static int ChildAt(List<Page> children, ref long rank)
     {
@@ -262,7 +262,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
         return pages.Load(page);
     }
 
-    private Item Counted(Item item)
+    private Item ChargeForRead(Item item)
     {
         pages.CountWork(ItemWork + item.SizeBytes);
         return item;
@@ -279,10 +279,10 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
 
         int index = ChildAt(page.Children, ref rank);
         Page child = page.Children[index];
-        bool isLongItem = child.IsLeaf && child.SizeBytes > pages.PageBytes;
-        if (isLongItem && removeCount == 0)
+        bool hasOversizedItem = child.IsLeaf && child.SizeBytes > pages.PageSplitBytes;
+        if (hasOversizedItem && removeCount == 0)
         {
-            // The long item keeps its leaf, so it is neither read nor written again. The rank is 0 or 1.
+            // The oversized item keeps its leaf, so it is neither read nor written again. The rank is 0 or 1.
             index += (int)rank;
             page.Children.Insert(index, Page.Of([item]));
         }
@@ -357,7 +357,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
     }
 
     private bool IsTooLarge(Page page) =>
-        page.SizeBytes > pages.PageBytes && (page.IsLeaf || page.Children.Count >= MinChildrenToSplit);
+        page.SizeBytes > pages.PageSplitBytes && (page.IsLeaf || page.Children.Count >= MinChildrenToSplit);
 
     // Merges the child at the index with the next one.
     private bool TryMerge(List<Page> children, int index)
@@ -401,7 +401,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxLoneLeaf
         return Divide(page.Children, static child => child.SizeInParent, minCount: 2).ConvertAll(Page.Of);
     }
 
-    // Divides the content of a page into pieces of at most FillBytes. So a long item gets a piece of its own.
+    // Divides the content of a page into pieces of at most FillBytes. So a large item gets a piece of its own.
     private List<List<T>> Divide<T>(List<T> content, Func<T, int> sizeOf, int minCount)
     {
         List<List<T>> pieces = [];

@@ -20,7 +20,7 @@ internal sealed class PageWriter
         _spareBuffer = null;
     }
 
-    public void Number(long number)
+    public void WriteVarint(long number)
     {
         Reserve(MaxNumberBytes);
         while (number >= 0x80)
@@ -36,7 +36,7 @@ internal sealed class PageWriter
 
     public void Bytes(ReadOnlySpan<byte> bytes)
     {
-        Number(bytes.Length);
+        WriteVarint(bytes.Length);
         Reserve(bytes.Length);
         bytes.CopyTo(_buffer.AsSpan(_length));
         _length += bytes.Length;

@@ -11,17 +11,17 @@ internal sealed class RootPage
     /// <summary>The highest number that a page of the tree has had. Numbers are never used again.</summary>
     public long LastNumber { get; set; }
 
-    /// <summary>The seed for the hashes of fields; 0 if the tree has none.</summary>
-    public long Seed { get; set; }
+    /// <summary>The seed for the hash codes of fields; 0 if the tree has none.</summary>
+    public long HashSeed { get; set; }
 
-    /// <summary>The value for which a cache of parsed trees may return this tree; null for none.</summary>
-    public byte[]? StoredAs { get; set; }
+    /// <summary>The array that this tree was read from or saved as; null after a change.</summary>
+    public byte[]? CachedEncoding { get; set; }
 
     /// <exception cref="FormatException">The bytes are malformed.</exception>
     public static RootPage Read(PageReader reader)
     {
-        var root = new RootPage { LastNumber = reader.Number(), Seed = reader.Number() };
-        long height = reader.Number();
+        var root = new RootPage { LastNumber = reader.ReadVarint(), HashSeed = reader.ReadVarint() };
+        long height = reader.ReadVarint();
         root.Page = height <= MaxHeight ? new Page((int)height) : throw new FormatException("the tree is too high");
         root.Page.Load(reader);
         return root;
@@ -29,9 +29,9 @@ internal sealed class RootPage
 
     public void Write(PageWriter writer)
     {
-        writer.Number(LastNumber);
-        writer.Number(Seed);
-        writer.Number(Page.Height);
+        writer.WriteVarint(LastNumber);
+        writer.WriteVarint(HashSeed);
+        writer.WriteVarint(Page.Height);
         Page.Write(writer);
     }
 }

@@ -8,7 +8,7 @@ internal readonly record struct Member(ReadOnlyMemory<byte> Name, double Score);
 /// <summary>
 /// A sorted set in two trees. The first has the members in the order of score and name. The second, the index, finds
 /// the score of a name. If a long range is removed, its items stay in the index until a deferred task has cleaned them.
-/// So an item of the index counts only if the first tree has that score and name. Otherwise the item is <em>stale</em>.
+/// So an item of the index is valid only if the first tree has that score and name. Otherwise it is <em>stale</em>.
 /// </summary>
 internal sealed class SortedSet(Collection collection)
 {
@@ -17,7 +17,7 @@ internal sealed class SortedSet(Collection collection)
     // Up to these limits, the items of a removed range leave the index at once. Each can cost the write of a page.
     private const int MaxBytesRemovedAtOnce = 1 << 20;
 
-    private int MaxItemsRemovedAtOnce => collection.PageBytes / 4;
+    private int MaxItemsRemovedAtOnce => collection.PageSplitBytes / 4;
 
     public long Count => Members.Count;
 
@@ -47,14 +47,14 @@ internal sealed class SortedSet(Collection collection)
     /// <summary>Returns the number of members before this score and name, or up to and including them.</summary>
     public long RankOf(double score, ReadOnlySpan<byte> name, bool includesEqual = false)
     {
-        bool exists = Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out long rank);
+        bool exists = Members.TryFind(KeyOf(CollectionValues.SortableBitsOf(score), name), out long rank);
         return exists && includesEqual ? rank + 1 : rank;
     }
 
     /// <summary>Returns the number of members with a lower score, or with at most this score.</summary>
     public long RankOf(double score, bool includesEqual)
     {
-        ulong order = CollectionValues.OrderOf(score);
+        ulong order = CollectionValues.SortableBitsOf(score);
         return Members.RankOf(KeyOf(includesEqual ? order + 1 : order, name: []));
     }
 
@@ -62,7 +62,7 @@ internal sealed class SortedSet(Collection collection)
     public void Set(ReadOnlySpan<byte> name, double score)
     {
         RemoveFromMembers(name);
-        byte[] key = KeyOf(CollectionValues.OrderOf(score), name);
+        byte[] key = KeyOf(CollectionValues.SortableBitsOf(score), name);
         Members.Insert(Members.RankOf(key), new Item(key, Value: default));
         Index.Set(name, key.AsMemory(0, ScoreBytes));
     }
@@ -132,7 +132,7 @@ internal sealed class SortedSet(Collection collection)
     }
 
     private bool IsStale(ReadOnlySpan<byte> name, double score) =>
-        collection.HasStaleIndexItems && !Members.TryFind(KeyOf(CollectionValues.OrderOf(score), name), out _);
+        collection.HasStaleIndexItems && !Members.TryFind(KeyOf(CollectionValues.SortableBitsOf(score), name), out _);
 
     private bool IsStale(Field item) => IsStale(item.Name.Span, CollectionValues.ReadScore(item.Value.Span));
 

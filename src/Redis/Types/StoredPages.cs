@@ -11,7 +11,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
     private readonly List<long> _freed = []; // the numbers of single pages
     private readonly List<Subtree> _cutOff = [];
 
-    public int PageBytes => collection.PageBytes;
+    public int PageSplitBytes => collection.PageSplitBytes;
 
     private KeySpace Keys => collection.Keys;
 
@@ -84,7 +84,7 @@ internal sealed class StoredPages(Collection collection, int treeIndex)
         _freed.ForEach(number => Keys.DeleteExisting(KeyOf(number)));
         if (_cutOff.Count > 0)
         {
-            TreeTasks.AddSubtrees(Keys, collection.TreeId!, _cutOff);
+            TreeTasks.DeferSubtreeDeletion(Keys, collection.TreeId!, _cutOff);
         }
     }
 

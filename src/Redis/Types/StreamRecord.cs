@@ -8,7 +8,7 @@ namespace Diststore.Redis.Types;
 /// <param name="Name">The name of a group or a consumer, or the id of an entry.</param>
 /// <param name="Parts">Fields and values, ids, or the name of the consumer that has a pending entry.</param>
 /// <param name="Count">The number of removed entries, of read entries, or of deliveries.</param>
-/// <param name="Time">The last attempt of a consumer, or the last delivery of an entry, in Unix milliseconds.</param>
+/// <param name="Time">The seen-time of a consumer, or the last delivery of an entry, in Unix milliseconds.</param>
 /// <param name="ActiveTime">The last time at which a consumer got an entry, in Unix milliseconds.</param>
 internal sealed record StreamRecord(
     ReadOnlyMemory<byte> Name,
@@ -27,7 +27,13 @@ internal sealed record StreamRecord(
     public static StreamRecord Read(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value)
     {
         var reader = new PageReader(value.ToArray());
-        var record = new StreamRecord(name, [], reader.Number() - 1, reader.Number() - 1, reader.Number() - 1);
+        var record = new StreamRecord(
+            name,
+            [],
+            reader.ReadVarint() - 1,
+            reader.ReadVarint() - 1,
+            reader.ReadVarint() - 1
+        );
         while (!reader.IsAtEnd)
         {
             record.Parts.Add(reader.Bytes());
@@ -42,7 +48,7 @@ internal sealed record StreamRecord(
         foreach (long number in (ReadOnlySpan<long>)[Count, Time, ActiveTime])
         {
             // A client can set a count to the highest number. Its overflow must not damage the record.
-            writer.Number((number + 1) & long.MaxValue);
+            writer.WriteVarint((number + 1) & long.MaxValue);
         }
 
         Parts.ForEach(part => writer.Bytes(part.Span));

@@ -67,6 +67,6 @@ internal sealed class StreamTable(PageTree tree, byte[] prefix)
 
     private byte[] KeyOf(ReadOnlyMemory<byte> name) => [.. prefix, .. name.Span];
 
-    // No key lies between a key and that key with a zero behind it.
+    // No key lies between a key and that key with a zero after it.
     private long RankAfter(UInt128 id) => tree.RankOf([.. KeyOf(id.ToBytes()), 0]);
 }

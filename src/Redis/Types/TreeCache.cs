@@ -14,7 +14,7 @@ internal static class TreeCache
     {
         if (
             keys.Parsed.GetValueOrDefault(key) is RootPage[] cached
-            && Array.TrueForAll(cached, root => root.StoredAs == value)
+            && Array.TrueForAll(cached, root => root.CachedEncoding == value)
         )
         {
             return cached;
@@ -49,7 +49,7 @@ internal static class TreeCache
     {
         foreach (RootPage root in roots)
         {
-            root.StoredAs = value;
+            root.CachedEncoding = value;
         }
 
         keys.Parsed[key] = roots;

@@ -17,15 +17,15 @@ internal static class TreeTasks
     private const int MaxIndexItemsPerStep = 256;
 
     /// <summary>Defers the deletion of the pages of subtrees.</summary>
-    public static void AddSubtrees(KeySpace keys, string treeId, List<Subtree> subtrees) =>
-        keys.Defer(new DeferredTask(TaskKind.CutSubtrees, $"{treeId}/{keys.NewId()}", StateOf(subtrees)));
+    public static void DeferSubtreeDeletion(KeySpace keys, string treeId, List<Subtree> subtrees) =>
+        keys.Defer(new DeferredTask(TaskKind.DeleteSubtrees, $"{treeId}/{keys.NewId()}", StateOf(subtrees)));
 
     /// <summary>Defers the removal of the stale items of a sorted set's index.</summary>
-    public static void AddIndexCleaning(KeySpace keys, string treeId)
+    public static void DeferIndexCleaning(KeySpace keys, string treeId)
     {
-        // A pass that is under way goes on, or it might never reach the end. Another pass follows it.
+        // A running pass over the index keeps its cursor, or it might never reach the end. Another pass follows it.
         byte[]? state = keys.ValueOf(SystemKeys.OfTask(TaskKind.CleanIndex, treeId));
-        long cursor = state is null ? 0 : new PageReader(state).Number();
+        long cursor = state is null ? 0 : new PageReader(state).ReadVarint();
         long furtherPasses = cursor == 0 ? 0 : 1;
         keys.Defer(new DeferredTask(TaskKind.CleanIndex, treeId, StateOf([cursor, furtherPasses])));
     }
@@ -49,14 +49,14 @@ internal static class TreeTasks
     }
 
     /// <summary>The state has the subtrees that are left.</summary>
-    public static byte[]? CutSubtrees(DeferredTask task, KeySpace keys)
+    public static byte[]? DeleteSubtrees(DeferredTask task, KeySpace keys)
     {
         string treeId = task.Id.Split('/')[0];
         List<Subtree> left = [];
         var reader = new PageReader(task.State);
         while (!reader.IsAtEnd)
         {
-            left.Add(new Subtree((int)reader.Number(), reader.Number(), (int)reader.Number()));
+            left.Add(new Subtree((int)reader.ReadVarint(), reader.ReadVarint(), (int)reader.ReadVarint()));
         }
 
         for (int deleted = 0; deleted < MaxPagesPerStep && left.Count > 0; deleted++)
@@ -93,8 +93,8 @@ internal static class TreeTasks
 
         Collection collection = Collection.OpenTrees(keys, task.Id, ValueKind.SortedSet, pageBytes);
         var reader = new PageReader(task.State);
-        long cursor = reader.Number();
-        long furtherPasses = reader.Number();
+        long cursor = reader.ReadVarint();
+        long furtherPasses = reader.ReadVarint();
         cursor = new SortedSet(collection).CleanIndex(cursor, MaxIndexItemsPerStep);
         furtherPasses -= cursor == 0 ? 1 : 0;
         return collection.HasStaleIndexItems && furtherPasses >= 0 ? StateOf([cursor, furtherPasses]) : null;
@@ -108,7 +108,7 @@ internal static class TreeTasks
     private static byte[] StateOf(long[] numbers)
     {
         var writer = new PageWriter();
-        Array.ForEach(numbers, writer.Number);
+        Array.ForEach(numbers, writer.WriteVarint);
         return writer.Finish();
     }
 }

@@ -161,8 +161,8 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
 
             RequestCounts rates = _decayedCounts.Times(1 / _requestWindow.Seconds);
 
-            // Hits are the reads less the forwarded reads. A read that is repeated after a wait for memory can be
-            // forwarded twice, and could so make the hits negative.
+            // Hits are the reads less the forwarded reads. The two are counted at different moments, so the difference
+            // can briefly be negative.
             rates = rates with { Hits = Math.Max(0, rates.Hits) };
             return new ProcessStats(
                 options.Name,

@@ -6,7 +6,9 @@ namespace Diststore.Server.Limits;
 /// </summary>
 internal sealed class ClientAccount
 {
-    /// <summary>The bytes that a connection can always hold. They need no lock that connections share.</summary>
+    /// <summary>
+    /// The bytes that a connection can hold outside the budget. They need no lock that connections share.
+    /// </summary>
     public const int FreeBytes = 32 * 1024;
 
     /// <summary>The time without progress after which an unfinished request or reply closes its connection.</summary>
@@ -38,7 +40,7 @@ internal sealed class ClientAccount
     /// <summary>The reply that is leaving.</summary>
     public Transfer Sending { get; }
 
-    /// <summary>The bytes that the connection holds, with the free ones.</summary>
+    /// <summary>The bytes that the connection holds, including its <see cref="FreeBytes"/>.</summary>
     public long HeldBytes => Volatile.Read(ref _heldBytes);
 
     /// <summary>True if the budget no longer counts this account. Written under the lock of the budget.</summary>
@@ -48,7 +50,7 @@ internal sealed class ClientAccount
     public long TransferBeganAt => Math.Min(Receiving.BeganAt, Sending.BeganAt);
 
     /// <summary>
-    /// The present timestamp less the waits of the slower transfer; null unless the client is stalled.
+    /// The current timestamp minus the total wait time of the slower transfer; null unless the client is stalled.
     /// </summary>
     public long? StalledSince
     {
@@ -99,8 +101,8 @@ internal sealed class ClientAccount
         lock (_lock)
         {
             long total = _heldBytes + bytes;
-            bool isFree = Math.Max(_heldBytes, total) <= FreeBytes;
-            if (!isFree && !_budget.TryResize(this, Math.Max(0, total - FreeBytes), mode))
+            bool needsNoBudget = Math.Max(_heldBytes, total) <= FreeBytes;
+            if (!needsNoBudget && !_budget.TryResize(this, Math.Max(0, total - FreeBytes), mode))
             {
                 return false;
             }

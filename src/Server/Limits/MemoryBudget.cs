@@ -4,8 +4,8 @@ namespace Diststore.Server.Limits;
 internal enum ReservationMode
 {
     /// <summary>
-    /// The limit is three quarters of the budget. Otherwise watchers, subscribers or long pipelines would get the
-    /// requests of other clients refused.
+    /// For a caller that can pause its transfer and try again. The limit is three quarters of the budget. Otherwise
+    /// watchers, subscribers or long pipelines would get the requests of other clients refused.
     /// </summary>
     CanPause = 0,
 
@@ -30,7 +30,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
 
     public TimeProvider Time => time;
 
-    /// <summary>The bytes of all accounts, without their free ones.</summary>
+    /// <summary>The bytes of all accounts, beyond the <see cref="ClientAccount.FreeBytes"/> of each.</summary>
     public long ReservedBytes => Volatile.Read(ref _reservedBytes);
 
     /// <summary>Sets the reservation of an account. Returns false if it is refused, or the account has ended.</summary>
@@ -43,7 +43,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
                 return false;
             }
 
-            // An unused budget grants any size. Otherwise a small budget could refuse a long reply forever.
+            // An unused budget grants any size. Otherwise a small budget could refuse a large reply forever.
             long added = bytes - _reservations.GetValueOrDefault(account);
             if (added > 0 && _reservedBytes > 0)
             {
@@ -112,7 +112,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
             ];
         }
 
-        // A stalled client displaces only those that have stalled for longer.
+        // A stalled client gets memory only from clients that have stalled for longer.
         return
         [
             .. _reservations

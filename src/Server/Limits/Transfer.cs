@@ -10,7 +10,7 @@ internal sealed class Transfer(ClientAccount account, TimeProvider time)
     private readonly Lock _lock = new(); // guards the fields below; no other lock of this folder is taken under it
     private long _beganAt = Never;
     private long? _waitingSince;
-    private long _endedWaits; // their sum, in the unit of timestamps
+    private long _endedWaits; // their total duration, in the unit of timestamps
     private ITimer? _deadline;
 
     /// <summary>The timestamp of the first wait; <see cref="long.MaxValue"/> if the transfer has not waited.</summary>

@@ -19,8 +19,8 @@ internal sealed partial class CommandReporter(
     ILogger<CommandReporter> logger
 )
 {
-    // All clients are passed as IPAddress.None, so they share one line a minute.
-    private readonly LogThrottle _setupLines = new(services.Cluster.Time, TimeSpan.FromMinutes(1));
+    // All clients are passed as IPAddress.None, so they share one log line a minute.
+    private readonly LogThrottle _setupLogThrottle = new(services.Cluster.Time, TimeSpan.FromMinutes(1));
 
     public void Report(Session session, TokenPrincipal? principal, ConnectionStats connection, QueuedCommand command)
     {
@@ -51,11 +51,11 @@ internal sealed partial class CommandReporter(
                 command.Keys,
                 session.ReceivedAt,
                 command.IsForwarded,
-                hasFailed: failure is { IsOfCluster: true }
+                hasFailed: failure is { IsClusterFailure: true }
             );
         }
 
-        if (command.ClosesConnection && _setupLines.ShouldLog(IPAddress.None, out _))
+        if (command.ClosesConnection && _setupLogThrottle.ShouldLog(IPAddress.None, out _))
         {
             LogSetupFailed(session.Peer.Address, failure!.Text);
         }

@@ -15,8 +15,8 @@ namespace Diststore.Server.Redis;
 /// </summary>
 internal sealed class Dispatcher(Session session)
 {
-    // A reply up to this size takes over the memory of its command. An error would be about as long.
-    private const int ShortReplyBytes = 128;
+    // A reply up to this size reuses the reservation of its command. An error would be about as large.
+    private const int SmallReplyBytes = 128;
 
     // The memory that must be free before a further command begins.
     private const int NextReplyBytes = 1024;
@@ -69,7 +69,7 @@ internal sealed class Dispatcher(Session session)
         bool hadFailed = session.HasFailed;
         for (int i = 0; i < CommandQueue.MaxCommandsAtOnce && HasCommands; i++)
         {
-            // While pushes wait, the queue must run empty.
+            // Pushes leave only when the queue is empty, so no command joins it while they wait.
             bool mayAdd = _queue.IsEmpty || session.Mailbox?.IsEmpty != false;
             while (mayAdd && HasRequests && MayBegin(_requests.Peek(), out CommandSpec? spec))
             {
@@ -237,7 +237,7 @@ internal sealed class Dispatcher(Session session)
 
         if (JoinsMulti(spec))
         {
-            TransactionCommands.CheckPart(session, command);
+            TransactionCommands.CheckCanQueue(session, command);
         }
 
         session.FirstCommand ??= spec.Has(SessionFlags.NoAuth) ? null : spec;
@@ -306,7 +306,7 @@ internal sealed class Dispatcher(Session session)
         catch (CommandException error)
         {
             command.Failure = new Failure(error.Message);
-            session.HasFailed |= command.Failure.IsOfCluster;
+            session.HasFailed |= command.Failure.IsClusterFailure;
             session.HasWatchFailed |= command.Spec!.Name == "watch" && session.Multi is null;
         }
 
@@ -330,7 +330,7 @@ internal sealed class Dispatcher(Session session)
         try
         {
             CommandContext.Require(
-                multi.Parts is not null,
+                multi.QueuedCommands is not null,
                 "EXECABORT Transaction discarded because of previous errors."
             );
             if (session.HasWatchFailed)
@@ -339,12 +339,12 @@ internal sealed class Dispatcher(Session session)
                 return;
             }
 
-            var parts = new List<Command>(multi.Parts.Count);
+            var commands = new List<Command>(multi.QueuedCommands.Count);
             long replyBytes = 0;
-            foreach (QueuedCommand part in multi.Parts)
+            foreach (QueuedCommand queued in multi.QueuedCommands)
             {
-                parts.Add(part.Data ?? await RunPartAsync(part));
-                replyBytes += part.Data is null ? parts[^1].SizeBytes : 0;
+                commands.Add(queued.Data ?? await RunQueuedHandlerAsync(queued));
+                replyBytes += queued.Data is null ? commands[^1].SizeBytes : 0;
                 CommandContext.Require(
                     replyBytes <= Command.MaxBytes,
                     "EXECABORT the replies of this transaction exceed 4 MiB"
@@ -352,8 +352,8 @@ internal sealed class Dispatcher(Session session)
                 CommandContext.Require(session.Client.TryHold((int)replyBytes), Failure.NoMemory.Text);
             }
 
-            exec.Data = TransactionCommands.ToCommand(session, [.. parts]);
-            exec.Keys = [.. multi.Parts.SelectMany(static part => part.Keys)];
+            exec.Data = TransactionCommands.ToCommand(session, [.. commands]);
+            exec.Keys = [.. multi.QueuedCommands.SelectMany(static queued => queued.Keys)];
             _settingsAfterExec = session.Settings == before ? null : session.Settings;
         }
         finally
@@ -363,12 +363,12 @@ internal sealed class Dispatcher(Session session)
         }
     }
 
-    private async ValueTask<Command> RunPartAsync(QueuedCommand part)
+    private async ValueTask<Command> RunQueuedHandlerAsync(QueuedCommand queued)
     {
         await session.Services.YieldAsync(); // a transaction can have thousands of handlers
         try
         {
-            return new ImmediateReply((await RunHandlerAsync(part)).Reply!);
+            return new ImmediateReply((await RunHandlerAsync(queued)).Reply!);
         }
         catch (CommandException error)
         {
@@ -397,7 +397,7 @@ internal sealed class Dispatcher(Session session)
             session.Services.Tracker.OnWritten(command.Keys);
         }
 
-        TrackReads(command); // again, because an earlier write of its group may just have invalidated them
+        TrackReads(command); // again, because an earlier write of its pipeline may just have invalidated the keys
         if (command.Result is { } result && !command.IsSilent)
         {
             command.Failure = TryWriteReply(command, result);
@@ -409,7 +409,7 @@ internal sealed class Dispatcher(Session session)
         }
         else if (Errors.TextOf(command.Result!.Value) is { } error)
         {
-            command.Failure = command.Data!.Work == CommandWork.Script ? ScriptFailure : new Failure(error);
+            command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);
         }
 
         if (command.Spec is not null)
@@ -422,7 +422,7 @@ internal sealed class Dispatcher(Session session)
     private Failure? TryWriteReply(QueuedCommand command, in CommandResult result)
     {
         if (
-            result.Reply?.Length > ShortReplyBytes
+            result.Reply?.Length > SmallReplyBytes
             && !session.Client.TryHold(result.Reply.Length, isWriteDone: command.MayWrite)
         )
         {
@@ -441,14 +441,14 @@ internal sealed class Dispatcher(Session session)
 
     private void WriteFailure(QueuedCommand command, Failure failure)
     {
-        if (failure.IsOfCluster)
+        if (failure.IsClusterFailure)
         {
             session.Group.LastFailure.Record(session.Services.Cluster.Time);
         }
 
         // A client library repeats its setup commands only when it connects again.
         bool isSetup = command.Spec.Has(SessionFlags.Setup);
-        command.ClosesConnection = isSetup && (failure.IsOfCluster || failure.Code == "OOM");
+        command.ClosesConnection = isSetup && (failure.IsClusterFailure || failure.Code == "OOM");
         session.IsClosing |= command.ClosesConnection || (isSetup && failure.Text == Failure.MaxClients);
         if (!command.IsSilent && !command.ClosesConnection)
         {
@@ -461,10 +461,10 @@ internal sealed class Dispatcher(Session session)
     {
         if (session.Tracking is { } tracking && command.Data is { } data)
         {
-            IEnumerable<Command> reads = (data.Parts ?? [data]).Where(static part =>
-                part.IsQuery || part.Work == CommandWork.Script
+            IEnumerable<Command> reads = (data.QueuedCommands ?? [data]).Where(static queued =>
+                queued.IsQuery || queued.Cost == CostClass.Script
             );
-            session.Services.Tracker.Track(tracking, reads.SelectMany(static part => part.AllKeys));
+            session.Services.Tracker.Track(tracking, reads.SelectMany(static queued => queued.AllKeys));
         }
     }
 }

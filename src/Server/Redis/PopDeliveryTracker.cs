@@ -10,13 +10,13 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace Diststore.Server.Redis;
 
 /// <summary>
-/// Finds out whether a client has taken over the elements of its blocking pops. First, its machine must acknowledge the
-/// replies. That the socket has taken them is not enough: a paused process wakes up, and writes to a client that has
-/// left. But only Linux says more. Second, the client sends its next command, or <see cref="PopDelivery.HoldTime"/>
-/// passes without a failure. Not thread-safe.
+/// Finds out whether a client has <i>taken over</i> (is now responsible for) the elements of its blocking pops. First,
+/// its machine must acknowledge the replies. That the socket has taken them is not enough: a paused process wakes up,
+/// and writes to a client that has left. But only Linux reports TCP acknowledgements. Second, the client sends its next
+/// command, or <see cref="PopDelivery.HoldTime"/> passes without a failure. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
-/// <param name="stats">Counts the sent bytes below TLS, as the socket does.</param>
+/// <param name="stats">Counts the sent bytes after TLS encryption, as the socket does.</param>
 /// <param name="session">The connection's session.</param>
 /// <param name="time">The clock.</param>
 internal sealed class PopDeliveryTracker(
@@ -38,27 +38,27 @@ internal sealed class PopDeliveryTracker(
     private static readonly TimeSpan MaxHoldTime = PopDelivery.HoldTime + TimeSpan.FromSeconds(1);
 
     private readonly Socket? _socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
-    private TaskCompletionSource<bool>? _unsent; // for the replies that are not being sent yet
+    private TaskCompletionSource<bool>? _nextSendResult; // for the replies that are not being sent yet
     private TaskCompletionSource<NextStep>? _nextStep; // for the replies that were sent since the last input
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
     private long _ackedBytes; // at the last check
     private long? _lastPopAt; // the timestamp of the last send with elements
 
-    /// <summary>Returns the result for the replies of the next send.</summary>
+    /// <summary>Returns whether the client takes over the replies of the next send.</summary>
     public Task<bool> ConfirmAsync()
     {
-        _unsent ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
-        return _unsent.Task;
+        _nextSendResult ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
+        return _nextSendResult.Task;
     }
 
     /// <summary>Called when a send begins. Its task ends when the transport has taken all bytes.</summary>
     public void OnSending(Task sending)
     {
-        if (_unsent is not null)
+        if (_nextSendResult is not null)
         {
             _nextStep ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
-            _checking = CheckAsync(sending, _unsent, _nextStep.Task, _checking);
-            _unsent = null;
+            _checking = CheckAsync(sending, _nextSendResult, _nextStep.Task, _checking);
+            _nextSendResult = null;
         }
     }
 
@@ -70,11 +70,11 @@ internal sealed class PopDeliveryTracker(
     }
 
     /// <summary>Waits for all results. The socket must stay open until then.</summary>
-    /// <param name="isCutOff">True if this process has ended the connection, and not the client.</param>
-    public Task EndAsync(bool isCutOff)
+    /// <param name="isClosedByServer">True if this process has ended the connection, and not the client.</param>
+    public Task EndAsync(bool isClosedByServer)
     {
-        _unsent?.SetResult(false);
-        _nextStep?.SetResult(isCutOff ? NextStep.ClosedByServer : NextStep.ClosedByClient);
+        _nextSendResult?.SetResult(false);
+        _nextStep?.SetResult(isClosedByServer ? NextStep.ClosedByServer : NextStep.ClosedByClient);
         return _checking;
     }
 
@@ -85,7 +85,7 @@ internal sealed class PopDeliveryTracker(
         _lastPopAt = popAt;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         long sentBytes = stats.SentBytes;
-        bool isTaken = !connection.ConnectionClosed.IsCancellationRequested;
+        bool wasOpenAfterSend = !connection.ConnectionClosed.IsCancellationRequested;
         long progressAt = time.GetTimestamp();
         bool wasPaused = false;
         bool? hasArrived = sending.IsCompletedSuccessfully ? null : false;
@@ -95,19 +95,19 @@ internal sealed class PopDeliveryTracker(
             long delayedAt = time.GetTimestamp();
             await Task.Delay(CheckPeriod, time);
             wasPaused |= time.GetElapsedTime(delayedAt) >= MaxHoldTime;
-            hasArrived = HasArrived(sentBytes, ifUnknowable: isTaken);
+            hasArrived = HasArrived(sentBytes, ifUnknowable: wasOpenAfterSend);
             progressAt = _ackedBytes > ackedBefore ? time.GetTimestamp() : progressAt;
         }
 
         if (hasArrived is null)
         {
-            connection.Abort(); // otherwise the client could still get an element that has returned
+            connection.Abort(); // otherwise the client could still get an element that was requeued
         }
         else if (hasArrived == true)
         {
-            long heldAt = time.GetTimestamp();
+            long arrivedAt = time.GetTimestamp();
             await next.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
-            wasPaused |= time.GetElapsedTime(heldAt) >= MaxHoldTime;
+            wasPaused |= time.GetElapsedTime(arrivedAt) >= MaxHoldTime;
         }
 
         var delivery = new PopDelivery(
@@ -147,7 +147,7 @@ internal sealed class PopDeliveryTracker(
             return exception is SocketException && ifUnknowable; // an aborted connection has no socket
         }
 
-        // The client has sent a command, so this kernel counts nothing. That happens in sandboxes such as gVisor.
+        // The client has sent a command, so zero means that the kernel lacks these counters, as gVisor does.
         if (BitConverter.ToInt64(info[BytesReceivedOffset..]) == 0)
         {
             return ifUnknowable;

@@ -17,8 +17,8 @@ namespace Diststore.Server.Redis;
 
 /// <summary>
 /// Serves one connection: a read loop passes commands to the <see cref="Dispatcher"/>, and a write loop sends the
-/// replies. Commands pause behind 1 MiB of unsent replies. Reading goes on within the <see cref="ClientAccount"/>,
-/// because some clients send all their commands before they read. Not thread-safe.
+/// replies. Commands pause at 1 MiB of unsent replies. Reading goes on while the <see cref="ClientAccount"/> grants
+/// memory, because some clients send all their commands before they read. Not thread-safe.
 /// </summary>
 internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
@@ -117,11 +117,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         await _sending.IgnoreFailure();
         await _onRevoked.DisposeAsync();
-        await _popDeliveryTracker.EndAsync(isCutOff: _isAborted || _stopping.IsCancellationRequested);
+        await _popDeliveryTracker.EndAsync(isClosedByServer: _isAborted || _stopping.IsCancellationRequested);
         if (_stopping.IsCancellationRequested)
         {
             // Otherwise each restart would hand out jobs twice that their workers have finished.
-            await _session.LastPop;
+            await _session.LastPopAck;
         }
     }
 
@@ -209,7 +209,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return read;
         }
 
-        // A transaction or a blocked command that holds memory must also give way at the limit.
+        // A client whose transaction or blocked command holds memory can also be disconnected at the limit.
         if (_reader.IsInCommand || HeldBytes - _session.Replies.Length > ClientAccount.FreeBytes)
         {
             Account.Receiving.BeginWait(hasDeadline: _reader.IsInCommand);
@@ -250,7 +250,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return await read;
     }
 
-    // Passes commands to the dispatcher while they have room. Returns true if all input was consumed. A session that is
+    // Passes commands to the dispatcher while memory allows. Returns true if all input was consumed. A session that is
     // closing drops its input.
     private bool Receive(ReadResult read, int maxWaitingBytes)
     {
@@ -320,7 +320,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // Executes all waiting commands. For ConnectionLimit they are one request, which a subscriber never ends.
     private async ValueTask ExecuteAsync()
     {
-        if (!_session.IsListening && !_tracked.TryBeginRequest())
+        if (!_session.IsSubscribedOrTracking && !_tracked.TryBeginRequest())
         {
             throw new ConnectionAbortedException("this idle connection is replaced by a new one");
         }
@@ -378,7 +378,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             Account.Receiving.End();
         }
 
-        if (!_session.IsListening)
+        if (!_session.IsSubscribedOrTracking)
         {
             StopCountingAsSubscriber();
             _tracked.EndRequest();
@@ -423,7 +423,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return mayBegin && _sending.IsCompleted;
     }
 
-    // Reads on meanwhile. Otherwise a client that sends all its commands first would deadlock with the server.
+    // Keeps reading meanwhile. Otherwise a client that sends all its commands first would deadlock with the server.
     private async ValueTask WaitUntilSentAsync()
     {
         Task sending = _sending;
@@ -435,8 +435,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await sending;
     }
 
-    // The write loop. The caller may clear its RespWriter at once: short replies are one piece, which is copied before
-    // the first await, and for long ones RespWriter.Clear takes a new buffer.
+    // The write loop. The caller may clear its RespWriter at once: small replies are one piece, which is copied before
+    // the first await, and for large ones RespWriter.Clear takes a new buffer.
     private async Task WriteAsync(ReadOnlyMemory<byte> replies, long reserved, bool isLast)
     {
         while (!replies.IsEmpty && !_hasOutputEnded)

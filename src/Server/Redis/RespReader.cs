@@ -215,7 +215,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
         // A command that was skipped for lack of memory may be WATCH or MULTI. The next commands must not run without
         // their WATCH or MULTI, so a lack of memory closes the connection.
-        bool lacksMemory = _skipFailure is { IsOfCluster: true };
+        bool lacksMemory = _skipFailure is { IsClusterFailure: true };
         return new RespRequest(
             _arguments,
             HeldBytes,

@@ -5,7 +5,7 @@ namespace Diststore.Silo.Voters;
 /// <summary>Wraps the voter of this process, and runs each call on the given scheduler. Thread-safe.</summary>
 internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter
 {
-    public Task<VoterInfo> DescribeAsync(Guid asking) => RunAsync(v => v.DescribeAsync(asking));
+    public Task<VoterInfo> DescribeAsync(Guid askingVoterId) => RunAsync(v => v.DescribeAsync(askingVoterId));
 
     public Task<VoterInfo> ProbeAsync(Guid id) => RunAsync(v => v.ProbeAsync(id));
 

@@ -156,7 +156,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         ConcurrentDictionary<string, bool> closedWithoutReply
     ) : IVoter
     {
-        public Task<VoterInfo> DescribeAsync(Guid asking) => CallAsync<VoterInfo>("describe", new VoterCall(asking));
+        public Task<VoterInfo> DescribeAsync(Guid askingVoterId) =>
+            CallAsync<VoterInfo>("describe", new VoterCall(askingVoterId));
 
         public Task<VoterInfo> ProbeAsync(Guid voter) => CallAsync<VoterInfo>("probe", new VoterCall(voter));
 

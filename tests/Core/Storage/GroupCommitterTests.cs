@@ -93,7 +93,7 @@ public sealed class GroupCommitterTests : IDisposable
         Task append = store.AppendAsync(1, first).AsTask();
         Task<StoreState> apply = store.ApplyAsync(first.Last).AsTask();
         Task<AppendResult> next = store.AppendAsync(1, second).AsTask();
-        Task<bool> align = store.AlignAsync(1, EpochHistory.Empty, LogPosition.Zero).AsTask();
+        Task<bool> align = store.ReconcileLogAsync(1, EpochHistory.Empty, LogPosition.Zero).AsTask();
 
         Assert.Equal(first.Last, (await apply).Applied);
         Assert.True(append.IsCompletedSuccessfully); // an apply waits for the sync of its batch

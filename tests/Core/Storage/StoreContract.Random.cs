@@ -220,7 +220,9 @@ public abstract partial class StoreContract
                 break;
             case Do.Align when model.Pending.Count > 0:
                 LogPosition end = model.Pending[number % model.Pending.Count].Last;
-                Assert.True(await store.AlignAsync(store.State.HighestEpoch, store.State.EpochsWithPending, end));
+                Assert.True(
+                    await store.ReconcileLogAsync(store.State.HighestEpoch, store.State.EpochsWithPending, end)
+                );
                 model.Truncate(end);
                 break;
             case Do.Raise:

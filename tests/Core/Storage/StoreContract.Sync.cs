@@ -35,7 +35,7 @@ public abstract partial class StoreContract
             new AppendResult(AppendStatus.StaleEpoch, LogPosition.Zero),
             await Store.AppendAsync(4, Next(Store, 4, Put("a", "1")))
         );
-        Assert.False(await Store.AlignAsync(4, EpochHistory.Empty, LogPosition.Zero));
+        Assert.False(await Store.ReconcileLogAsync(4, EpochHistory.Empty, LogPosition.Zero));
         Assert.False(await Store.StartSyncAsync(4, SyncKind.Full, Timeline));
         Assert.False(await Store.StartSyncAsync(4, SyncKind.Changes, Timeline));
         Assert.False(await Store.WriteChangesAsync(4, Changes(5, true, 5, Applied("a", 5))));

@@ -82,10 +82,10 @@ public sealed class StoreStateTests
     public void Align_drops_batches_that_the_primary_lacks_unless_the_epoch_is_lower()
     {
         EpochHistory without = EpochHistory.Empty.With(3, 1).With(5, 4); // its epoch 5 began where epoch 4 did here
-        Assert.Equal([Second], Some.AlignedTo(5, without, new LogPosition(5, 9))!.Pending);
-        Assert.Null(Some.AlignedTo(3, without, new LogPosition(5, 9)));
-        Assert.Same(Some, Some.AlignedTo(4, Some.EpochsWithPending, Some.Last));
-        Assert.Equal([Second], Some.AlignedTo(4, Some.EpochsWithPending, Second.Last)!.Pending); // it ends before
+        Assert.Equal([Second], Some.ReconciledWith(5, without, new LogPosition(5, 9))!.Pending);
+        Assert.Null(Some.ReconciledWith(3, without, new LogPosition(5, 9)));
+        Assert.Same(Some, Some.ReconciledWith(4, Some.EpochsWithPending, Some.Last));
+        Assert.Equal([Second], Some.ReconciledWith(4, Some.EpochsWithPending, Second.Last)!.Pending); // it ends before
     }
 
     [Fact]

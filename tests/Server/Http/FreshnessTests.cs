@@ -23,27 +23,27 @@ public sealed class FreshnessTests : IAsyncLifetime
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
     [Theory]
-    [InlineData(0.0, Forwarding.None, false, "0", "n1; hit")]
-    [InlineData(0.999, Forwarding.None, false, "0", "n1; hit")]
-    [InlineData(1.0, Forwarding.None, false, "1", "n1; hit")]
-    [InlineData(86_400.5, Forwarding.None, false, "86400", "n1; hit")]
-    [InlineData(-1.0, Forwarding.None, false, null, "n1; hit")]
-    [InlineData(0.0, Forwarding.Miss, true, "0", "n1; fwd=uri-miss; stored")]
-    [InlineData(0.0, Forwarding.Miss, false, "0", "n1; fwd=uri-miss")]
-    [InlineData(0.2, Forwarding.Stale, true, "0", "n1; fwd=stale; stored")]
-    [InlineData(2.2, Forwarding.Stale, false, "2", "n1; fwd=stale")]
-    [InlineData(0.0, Forwarding.Request, true, "0", "n1; fwd=request; stored")]
-    [InlineData(0.0, Forwarding.Request, false, "0", "n1; fwd=request")]
+    [InlineData(0.0, ForwardReason.None, false, "0", "n1; hit")]
+    [InlineData(0.999, ForwardReason.None, false, "0", "n1; hit")]
+    [InlineData(1.0, ForwardReason.None, false, "1", "n1; hit")]
+    [InlineData(86_400.5, ForwardReason.None, false, "86400", "n1; hit")]
+    [InlineData(-1.0, ForwardReason.None, false, null, "n1; hit")]
+    [InlineData(0.0, ForwardReason.Miss, true, "0", "n1; fwd=uri-miss; stored")]
+    [InlineData(0.0, ForwardReason.Miss, false, "0", "n1; fwd=uri-miss")]
+    [InlineData(0.2, ForwardReason.Stale, true, "0", "n1; fwd=stale; stored")]
+    [InlineData(2.2, ForwardReason.Stale, false, "2", "n1; fwd=stale")]
+    [InlineData(0.0, ForwardReason.Request, true, "0", "n1; fwd=request; stored")]
+    [InlineData(0.0, ForwardReason.Request, false, "0", "n1; fwd=request")]
     public async Task An_answer_says_how_old_it_is_and_where_it_came_from(
         double seconds,
-        Forwarding why,
+        ForwardReason why,
         bool isKept,
         string? age,
         string status
     )
     {
         TimeSpan howOld = seconds < 0 ? TimeSpan.MaxValue : TimeSpan.FromSeconds(seconds);
-        _server.Store.Shown = result => result with { Age = howOld, Forwarding = why, IsStored = isKept };
+        _server.Store.Shown = result => result with { Age = howOld, ForwardReason = why, IsStored = isKept };
         Answer[] answers =
         [
             .. await Task.WhenAll(
@@ -102,13 +102,18 @@ public sealed class FreshnessTests : IAsyncLifetime
             result with
             {
                 Age = TimeSpan.FromSeconds(1.5),
-                Forwarding = Forwarding.Miss,
+                ForwardReason = ForwardReason.Miss,
             };
         Answer answer = await _server.SendAsync(method, target);
         Assert.Equal(404, answer.Status);
         AssertSays(answer, "1", "n1; fwd=uri-miss");
 
-        _server.Store.Shown = static result => result with { Age = TimeSpan.MaxValue, Forwarding = Forwarding.Request };
+        _server.Store.Shown = static result =>
+            result with
+            {
+                Age = TimeSpan.MaxValue,
+                ForwardReason = ForwardReason.Request,
+            };
         AssertSays(await _server.SendAsync(method, target), null, "n1; fwd=request");
     }
 
@@ -228,7 +233,7 @@ public sealed class FreshnessTests : IAsyncLifetime
         {
             NodeHeaders.Set(answer, read);
             return ConsistencyHeaders.TryRead(request, target, ReadScope.Replicated, out ReadOptions asked, out _)
-                && asked.AcceptsAnyAge;
+                && asked.AcceptsDefaultConsistency;
         }
     }
 
@@ -267,7 +272,7 @@ public sealed class FreshnessTests : IAsyncLifetime
         _server.Store.Shown = result =>
             result with
             {
-                Forwarding = status == 404 ? Forwarding.Miss : Forwarding.None,
+                ForwardReason = status == 404 ? ForwardReason.Miss : ForwardReason.None,
                 RemainingTimeToLive = timeToLive,
             };
         string content = path == "/" ? "key=k&value=v" : "v";

@@ -216,7 +216,7 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
             result with
             {
                 Age = TimeSpan.FromSeconds(2.5),
-                Forwarding = Forwarding.Stale,
+                ForwardReason = ForwardReason.Stale,
                 IsStored = true,
             };
         Answer answer = await _server.SendAsync(

@@ -42,12 +42,17 @@ public sealed class StatsTests : IAsyncLifetime
         await SendAsync("import", HttpMethod.Get, "/v1/kv/a");
         await SendAsync("import", HttpMethod.Get, "/get/missing");
         await SendAsync("import", HttpMethod.Post, "/v1/read", """{"keys":["a","b","c"]}""");
-        _server.Store.Shown = static result => result with { Forwarding = Forwarding.Miss };
+        _server.Store.Shown = static result => result with { ForwardReason = ForwardReason.Miss };
         await SendAsync("import", HttpMethod.Get, "/v1/kv/a");
         _server.Store.Shown = static result => result with { Node = "another" };
         await SendAsync("import", HttpMethod.Get, "/v1/kv/a");
         _server.Store.Shown = static result => result;
-        _server.Store.Read = new ReadResult(ReadOutcome.Unavailable, null, FakeStore.Name, Forwarding: Forwarding.Miss);
+        _server.Store.Read = new ReadResult(
+            ReadOutcome.Unavailable,
+            null,
+            FakeStore.Name,
+            ForwardReason: ForwardReason.Miss
+        );
         await SendAsync("import", HttpMethod.Get, "/v1/kv/a");
         await SendAsync("import", HttpMethod.Get, "/health/ready");
         await SendAsync("import", HttpMethod.Get, "/v1/cluster");

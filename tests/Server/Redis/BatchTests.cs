@@ -111,8 +111,8 @@ public sealed class BatchTests
     [Fact]
     public void A_task_that_fails_is_postponed_and_the_next_one_runs()
     {
-        string key = AddTask(TaskKind.CutSubtrees, "tree/1", [0x80]);
-        string next = AddTask(TaskKind.CutSubtrees, "tree/2", []);
+        string key = AddTask(TaskKind.DeleteSubtrees, "tree/1", [0x80]);
+        string next = AddTask(TaskKind.DeleteSubtrees, "tree/2", []);
 
         WaitingWrite steps = Evaluate(
             new CommandRequest([
@@ -129,12 +129,12 @@ public sealed class BatchTests
     [Fact]
     public void The_commands_that_delete_unacked_pops_delete_no_other_task()
     {
-        string other = AddTask(TaskKind.CutSubtrees, "0/a", [0]);
+        string other = AddTask(TaskKind.DeleteSubtrees, "0/a", [0]);
         string pop = AddTask(TaskKind.RequeuePop, "0/a", [0]);
 
         Evaluate(
             new CommandRequest([
-                [new AckPop("0/a"), new FlushPops("", "", "")],
+                [new AckPop("0/a"), new DiscardUnackedPops("", "", "")],
             ])
         );
 
@@ -338,7 +338,7 @@ public sealed class BatchTests
         }
 
         List<WaitingWrite> pipelines = [.. writes.Where(static write => write.Evaluation is null)];
-        builder.Evaluate(pipelines, new PipelineEvaluator(keys, NewContext(), isTimed: true));
+        builder.Evaluate(pipelines, new PipelineEvaluator(keys, NewContext(), hasTimeLimit: true));
         _batch = [.. builder.ToBatch()?.Entries ?? []];
         _messages = [.. keys.Messages];
         foreach (Entry entry in _batch)

@@ -102,7 +102,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
 
         Assert.Equal(1000, (await Task.WhenAll(pipelines)).Distinct().Count());
         Assert.InRange(_requests.Count, 2, 10);
-        Assert.All(_requests, static request => Assert.InRange(request.SizeBytes, 1, Write.LongWriteBytes));
+        Assert.All(_requests, static request => Assert.InRange(request.SizeBytes, 1, Write.LargeWriteBytes));
     }
 
     [Fact]

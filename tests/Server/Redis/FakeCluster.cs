@@ -29,7 +29,7 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
     public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
 
     /// <summary>Opens a broker session, whose first poll never ends.</summary>
-    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
+    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request) =>
         request.Kind == MessageRequestKind.Join
             ? new(new MessageReply(MessageOutcome.Done))
             : new(new TaskCompletionSource<MessageReply>().Task);

@@ -18,7 +18,7 @@ public sealed class ForgedCommandTests
         ["EXEC"u8.ToArray()],
         Keys: [],
         CommandFlags.Write | CommandFlags.ReadAtPrimary | CommandFlags.Slow,
-        Parts: [Set],
+        QueuedCommands: [Set],
         Versions: []
     );
 
@@ -39,13 +39,13 @@ public sealed class ForgedCommandTests
         ["a database that does not exist"] = Script with { Scope = new KeyScope(Databases.Count, "") },
         ["a light transaction"] = Exec with { Flags = Exec.Flags & ~CommandFlags.Slow },
         ["a write in a query"] = Exec with { Flags = Exec.Flags & ~CommandFlags.Write },
-        ["a hidden script"] = Exec with { Parts = [Script] },
-        ["a nested transaction"] = Exec with { Parts = [Exec] },
-        ["a forged part"] = Exec with { Parts = [Set with { Keys = [] }] },
-        ["a task as a part"] = Exec with { Parts = [UnackedPops.RequeueNow("0/a")] },
+        ["a hidden script"] = Exec with { QueuedCommands = [Script] },
+        ["a nested transaction"] = Exec with { QueuedCommands = [Exec] },
+        ["a forged part"] = Exec with { QueuedCommands = [Set with { Keys = [] }] },
+        ["a task as a part"] = Exec with { QueuedCommands = [UnackedPops.RequeueNow("0/a")] },
         ["a watched key without a version"] = Exec with { Keys = ["a"] },
         ["a task of the primary"] = new ResumeTask(TaskKind.DropTree, "1"),
-        ["an extension without an id"] = new ExtendPop(null!),
+        ["an extension without an id"] = new ExtendAckDeadline(null!),
         ["an ack without an id"] = new AckPop(null!),
         ["a flush of system keys"] = new DeleteKeys([SystemKeys.PagesOf("1")]),
         ["no immediate reply"] = new ImmediateReply(null!),
@@ -78,7 +78,7 @@ public sealed class ForgedCommandTests
             Exec,
             new DeleteKeys(["a"]),
             new AckPop("0/a"),
-            new ExtendPop("0/a"),
+            new ExtendAckDeadline("0/a"),
             UnackedPops.RequeueNow("0/a"),
         ];
         foreach (Command write in writes)

@@ -127,8 +127,8 @@ public sealed class MessageTests
         {
             OnExchange = async request =>
             {
-                _ = request.Kind == MessageRequestKind.Poll ? await node.ExchangeAsync(request) : null;
-                return await node.ExchangeAsync(request);
+                _ = request.Kind == MessageRequestKind.Poll ? await node.CallBrokerAsync(request) : null;
+                return await node.CallBrokerAsync(request);
             },
         });
         using Wire subscriber = await server.ConnectAsync(),
@@ -153,7 +153,7 @@ public sealed class MessageTests
             OnExchange = async request =>
             {
                 await (request.Kind == MessageRequestKind.Poll ? resumed.Task : Task.CompletedTask);
-                return await node.ExchangeAsync(request);
+                return await node.CallBrokerAsync(request);
             },
         });
         using Wire subscriber = await server.ConnectAsync(),
@@ -180,7 +180,7 @@ public sealed class MessageTests
             OnExchange = async request =>
                 !request.IsRepeatable && Interlocked.CompareExchange(ref late, request, null) is null
                     ? new MessageReply(MessageOutcome.Unknown)
-                    : await node.ExchangeAsync(request),
+                    : await node.CallBrokerAsync(request),
         });
         using Wire subscriber = await server.ConnectAsync(),
             publisher = await server.ConnectAsync();
@@ -188,7 +188,7 @@ public sealed class MessageTests
 
         Assert.StartsWith("-UNKNOWN", await publisher.AskAsync("PUBLISH a 1"), StringComparison.Ordinal);
         await publisher.AskAsync("PUBLISH a 2");
-        await server.Node.ExchangeAsync(late!);
+        await server.Node.CallBrokerAsync(late!);
         await publisher.AskAsync("PUBLISH a 3");
 
         Assert.Equal(["[message a 2]", "[message a 3]"], await subscriber.ReadAsync(2));

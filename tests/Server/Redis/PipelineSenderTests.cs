@@ -37,7 +37,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
             },
             OnExchange = request =>
             {
-                Task<MessageReply> reply = ExchangeAsync(request);
+                Task<MessageReply> reply = CallBrokerAsync(request);
                 _drains.Enqueue(reply);
                 return reply;
             },
@@ -74,7 +74,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_client_that_has_published_waits_until_the_subscribers_have_the_message()
     {
-        Guid brokerSession = (await ExchangeAsync(new MessageRequest(MessageRequestKind.Join))).BrokerSession;
+        Guid brokerSession = (await CallBrokerAsync(new MessageRequest(MessageRequestKind.Join))).BrokerSession;
         var earlier = new TaskCompletionSource<WriteResult>();
         _nextResult = earlier.Task;
         _ = SendAsync("SET earlier 1");
@@ -88,10 +88,10 @@ public sealed class PipelineSenderTests : IAsyncLifetime
         await Eventually.TrueAsync(() => !_drains.IsEmpty || publisher.IsCompleted);
         Assert.Equal("+OK", await SendAsync("SET later 1"));
         var poll = new MessageRequest(MessageRequestKind.Poll, brokerSession);
-        Assert.Single((await ExchangeAsync(poll)).Messages!);
+        Assert.Single((await CallBrokerAsync(poll)).Messages!);
         Assert.False(publisher.IsCompleted || _drains.Single().IsCompleted);
 
-        _ = ExchangeAsync(poll with { Number = 1 });
+        _ = CallBrokerAsync(poll with { Number = 1 });
         Assert.Equal(":0", await publisher);
     }
 
@@ -109,7 +109,8 @@ public sealed class PipelineSenderTests : IAsyncLifetime
         Assert.Equal("ERR too large", await SendAsync("SET key 1"));
     }
 
-    private Task<MessageReply> ExchangeAsync(MessageRequest request) => _server.Node.ExchangeAsync(request).AsTask();
+    private Task<MessageReply> CallBrokerAsync(MessageRequest request) =>
+        _server.Node.CallBrokerAsync(request).AsTask();
 
     private async Task<string> SendAsync(string command)
     {

@@ -40,7 +40,7 @@ public sealed class SetupCommandTests
             OnExchange = async request =>
                 request.Kind == MessageRequestKind.Join && ++joins == 1
                     ? new MessageReply(MessageOutcome.Unknown)
-                    : await node.ExchangeAsync(request),
+                    : await node.CallBrokerAsync(request),
         });
         using Wire client = await server.ConnectAsync();
 

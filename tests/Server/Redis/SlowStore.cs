@@ -94,6 +94,6 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         CancellationToken cancellationToken = default
     ) => OnPoll is null ? node.GetInvalidationsAsync(request, cancellationToken) : OnPoll(request);
 
-    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
-        OnExchange is null ? node.ExchangeAsync(request) : new(OnExchange(request));
+    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request) =>
+        OnExchange is null ? node.CallBrokerAsync(request) : new(OnExchange(request));
 }

@@ -64,7 +64,7 @@ public sealed class UnackedPopTests
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
         await client.AskAsync("ZADD z 7 a");
 
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isTakenOver: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
 
         Assert.Equal("[b 2 a 7]", await client.AskAsync("ZRANGE z 0 -1 WITHSCORES"));
         Assert.Contains("z has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
@@ -82,7 +82,7 @@ public sealed class UnackedPopTests
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 1000000", attemptId: "0/a");
         Assert.Equal($":{count - expected}", await client.AskAsync("ZCARD z"));
 
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isTakenOver: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
         Assert.Equal($":{count}", await client.AskAsync("ZCARD z"));
     }
 
@@ -223,7 +223,7 @@ public sealed class UnackedPopTests
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
             OnExchange = async request =>
-                request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.ExchangeAsync(request),
+                request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.CallBrokerAsync(request),
         });
         using Wire worker = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
@@ -295,7 +295,7 @@ public sealed class UnackedPopTests
                 OnWrite = async request =>
                 {
                     WriteResult result = await node.WriteAsync(request);
-                    if (request.Pipelines[0][0] is ExtendPop)
+                    if (request.Pipelines[0][0] is ExtendAckDeadline)
                     {
                         Interlocked.Add(ref extended, result.Pipelines?[0].Results.Length ?? 0);
                     }
@@ -491,6 +491,6 @@ public sealed class UnackedPopTests
 
             // A stop waits for the last pops, and their timers fire only here.
             return await server.UnackedPopsAsync() is []
-                && server.RedisServices.Sessions.Values.All(static session => session.LastPop.IsCompleted);
+                && server.RedisServices.Sessions.Values.All(static session => session.LastPopAck.IsCompleted);
         });
 }

@@ -152,7 +152,7 @@ public abstract class MembershipTableContract : IAsyncLifetime
         };
 }
 
-public sealed class LoneVoterMembershipTableTests : MembershipTableContract
+public sealed class StandaloneVoterMembershipTableTests : MembershipTableContract
 {
     public override Task DisposeAsync() => Task.CompletedTask;
 

@@ -137,7 +137,7 @@ public abstract class ViewStorageContract
     private static MasterId Master(string name) => new(name, Guid.NewGuid(), Guid.NewGuid());
 }
 
-public sealed class LoneVoterViewStorageTests : ViewStorageContract
+public sealed class StandaloneVoterViewStorageTests : ViewStorageContract
 {
     internal override Task<IViewStorage> CreateAsync() =>
         Task.FromResult<IViewStorage>(

@@ -21,7 +21,8 @@ public abstract record Command
     public const int ArgumentOverheadBytes = 32;
 
     /// <summary>
-    /// The keys that the command names, with duplicates. Unless its work is light, it can use further keys.
+    /// The keys that the command names, with duplicates. Unless it is <see cref="CostClass.Light"/>, it can use further
+    /// keys.
     /// </summary>
     public virtual string[] AllKeys => [];
 
@@ -29,7 +30,7 @@ public abstract record Command
     public virtual string[] ValueKeys => [];
 
     /// <summary>The kind of work that the command needs.</summary>
-    public virtual CommandWork Work => CommandWork.Heavy;
+    public virtual CostClass Cost => CostClass.Heavy;
 
     /// <summary>True if the command cannot write, and so can run outside the write queue.</summary>
     public virtual bool IsQuery => false;
@@ -42,7 +43,7 @@ public abstract record Command
 }
 
 /// <summary>The kinds of work that a command can need. Each includes the kinds before it.</summary>
-public enum CommandWork
+public enum CostClass
 {
     /// <summary>Little work on the keys that the command names.</summary>
     Light = 0,
@@ -50,7 +51,9 @@ public enum CommandWork
     /// <summary>Work that can take long or wait for the disk, and so needs an <see cref="ICommandThread"/>.</summary>
     Heavy = 1,
 
-    /// <summary>Work of the interpreter. A script could crash it, so a script is never sent to two primaries.</summary>
+    /// <summary>
+    /// Work of the Lua interpreter. A script could crash it, so a script is never sent to two primaries.
+    /// </summary>
     Script = 2,
 }
 
@@ -63,24 +66,28 @@ public enum CommandStatus
     /// <summary>The reply is an error.</summary>
     Error = 1,
 
-    /// <summary>The command has found nothing. Its sender waits for a change, and sends it again.</summary>
+    /// <summary>
+    /// A blocking command has found nothing to return. Its sender waits for a change, and sends it again.
+    /// </summary>
     WouldBlock = 2,
 
     /// <summary>A query was stopped by a <see cref="TooCostlyException"/>. No sender gets this status.</summary>
     TooCostly = 3,
 
-    /// <summary>The command has not run, because its condition does not hold.</summary>
+    /// <summary>A transaction has not run, because a key of <c>WATCH</c> has changed.</summary>
     Aborted = 4,
 }
 
 /// <summary>The result of a command.</summary>
 /// <param name="Status">The way in which it has ended.</param>
 /// <param name="Reply">
-/// The reply; null if the request was repeated, and the reply was too long for the idempotency record.
+/// The reply; null if the request was repeated, and the reply was too large for the idempotency record.
 /// </param>
 /// <param name="MustKeep">True if the reply is the only copy of removed data, and so must not be dropped.</param>
 /// <param name="Time">The time that the command took; zero unless it ran on an <see cref="ICommandThread"/>.</param>
-/// <param name="OtherKeys">The keys that a script has changed without naming them. A repeated request has none.</param>
+/// <param name="OtherKeys">
+/// The keys that a script has changed without declaring them. A repeated request has none.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.commandresult")]
 public readonly record struct CommandResult(
     [property: Id(0)] CommandStatus Status,

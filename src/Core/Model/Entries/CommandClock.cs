@@ -2,18 +2,19 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// Measures the time of the command that is evaluated. Waits for the disk do not count. Neither does the longest time
-/// between two readings, because that may have been a garbage collection. One thread at a time, except for
-/// <see cref="Progress"/> and <see cref="IsWaitingForDisk"/>.
+/// between two readings of this clock, because that may have been a garbage collection. One thread at a time, except
+/// for <see cref="Progress"/> and <see cref="IsWaitingForDisk"/>.
 /// </summary>
 public sealed class CommandClock(TimeProvider time)
 {
-    // Reading the processor time is a system call, so it happens only this often.
+    // A correction subtracts the time in which the thread did not run. It needs a system call to read the processor
+    // time, so it happens only this often.
     private static readonly TimeSpan CorrectionPeriod = TimeSpan.FromMilliseconds(2);
 
     private long _readAt; // the timestamp of the last reading
-    private TimeSpan _counted;
+    private TimeSpan _elapsed;
     private TimeSpan _longestGap;
-    private TimeSpan _correctedAt; // the value of _counted after the last correction
+    private TimeSpan _correctedAt; // the value of _elapsed after the last correction
     private TimeSpan _processorTimeAtCorrection;
     private volatile int _progress;
     private volatile bool _isWaitingForDisk;
@@ -50,31 +51,34 @@ public sealed class CommandClock(TimeProvider time)
         TimeSpan gap = time.GetElapsedTime(_readAt, now);
         _readAt = now;
         _progress++;
-        if (ProcessorTime is not null && _counted + gap - _correctedAt > CorrectionPeriod)
+        if (ProcessorTime is not null && _elapsed + gap - _correctedAt > CorrectionPeriod)
         {
             TimeSpan processorTime = ProcessorTime();
-            TimeSpan maxGap = _correctedAt + (processorTime - _processorTimeAtCorrection) - _counted;
+            TimeSpan maxGap = _correctedAt + (processorTime - _processorTimeAtCorrection) - _elapsed;
             gap = TimeSpan.FromTicks(Math.Clamp(maxGap.Ticks, 0, gap.Ticks));
-            _correctedAt = _counted + gap;
+            _correctedAt = _elapsed + gap;
             _processorTimeAtCorrection = processorTime;
         }
 
-        _counted += gap;
+        _elapsed += gap;
         _longestGap = gap > _longestGap ? gap : _longestGap;
-        return _counted - _longestGap;
+        return _elapsed - _longestGap;
     }
 
-    /// <summary>Begins the time of the next command.</summary>
+    /// <summary>Restarts the clock for the next command.</summary>
     internal void Restart()
     {
         _readAt = time.GetTimestamp();
-        _correctedAt -= _counted; // short commands share one correction
-        _counted = TimeSpan.Zero;
+        _correctedAt -= _elapsed; // short commands share one correction
+        _elapsed = TimeSpan.Zero;
         _longestGap = TimeSpan.Zero;
         ScriptTime = TimeSpan.Zero;
     }
 
-    /// <summary>Runs a read of the store. If <paramref name="isCounted"/> is true, its processor time counts.</summary>
+    /// <summary>
+    /// Runs a read of the store. If <paramref name="isCounted"/> is true, its processor time is added to the command's
+    /// time.
+    /// </summary>
     internal T WaitForDisk<T>(Func<T> read, bool isCounted)
     {
         Read();

@@ -1,15 +1,18 @@
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// The pipelines of one or more clients. The primary evaluates the commands of a pipeline in order, and each fails
-/// alone.
+/// The pipelines of one or more clients. The primary evaluates the commands of a pipeline in order, and a failed
+/// command does not stop the others.
 /// </summary>
-/// <param name="Pipelines">The commands of each client. Only a fence or a confirmation has no pipeline.</param>
+/// <param name="Pipelines">
+/// The commands of each client. Empty only for an <see cref="Attempt.Fence"/>, or for a confirmation: a request that
+/// only carries <paramref name="Confirmed"/>.
+/// </param>
 /// <param name="IdempotencyToken">A short-lived idempotency token; null for a query or a confirmation.</param>
 /// <param name="MaxBytes">The maximum length of each value.</param>
 /// <param name="ExpectedCost">
 /// If the client's previous request was slow, the time that it took at the primary; otherwise zero. Such clients wait
-/// apart from the others.
+/// in a separate queue.
 /// </param>
 /// <param name="Confirmed">
 /// The <see cref="IdempotencyToken.Key"/> of each earlier request whose results the sender has received.
@@ -30,7 +33,7 @@ public sealed record CommandRequest(
     public override int SizeBytes => Pipelines.Sum(Command.SizeOf);
 
     /// <inheritdoc/>
-    public override bool HasScript => Commands.Any(static command => command.Work == CommandWork.Script);
+    public override bool HasScript => Commands.Any(static command => command.Cost == CostClass.Script);
 
     /// <inheritdoc/>
     public override List<string> ListKeys() => Commands.SelectMany(static command => command.AllKeys).ToList();
@@ -42,10 +45,12 @@ public sealed record CommandRequest(
 /// costly query.
 /// </param>
 /// <param name="Versions">
-/// The newest version of each key of these commands. A deleted key has the version of its tombstone, and a key without
-/// one has zero.
+/// The newest version of each key of these commands. A deleted key has the version of its tombstone, and a key with
+/// neither a value nor a tombstone has zero.
 /// </param>
-/// <param name="HasPendingMessages">True if messages of these commands may be on their way to subscribers.</param>
+/// <param name="HasPendingMessages">
+/// True if messages that these commands published may be on their way to subscribers.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.pipelineresult")]
 public sealed record PipelineResult(
     [property: Id(0)] CommandResult[] Results,

@@ -13,7 +13,7 @@ public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State);
 /// </summary>
 public enum TaskKind : byte
 {
-    /// <summary>No task. This index has the keys of users that expire.</summary>
+    /// <summary>No task. The index of this kind has the user keys with an expiry time.</summary>
     None = 0,
 
     /// <summary>
@@ -22,9 +22,9 @@ public enum TaskKind : byte
     DropTree = 1,
 
     /// <summary>Deletes the pages that were cut off from a tree.</summary>
-    CutSubtrees = 2,
+    DeleteSubtrees = 2,
 
-    /// <summary>Removes stale items from the index of a collection.</summary>
+    /// <summary>Removes stale items from the index of a sorted set.</summary>
     CleanIndex = 3,
 
     /// <summary>Puts back the elements of a pop that its client has not acknowledged.</summary>

@@ -8,7 +8,9 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 public interface ICommandEngine
 {
-    /// <summary>Returns whether a gateway may send a command, and whether the command's properties are true.</summary>
+    /// <summary>
+    /// Returns whether a gateway may send a command, and whether the command's properties match its arguments.
+    /// </summary>
     bool IsValid(Command command);
 
     /// <summary>Evaluates a command.</summary>
@@ -18,8 +20,8 @@ public interface ICommandEngine
     CommandResult Execute(Command command, KeySpace keys);
 
     /// <summary>
-    /// Does one bounded step of a task. Returns the task's next state; null if it is finished. After an exception, the
-    /// caller undoes the step and postpones the task.
+    /// Does one bounded step of a deferred task. Returns the task's next state; null if it is finished. After an
+    /// exception, the caller undoes the step and postpones the task.
     /// </summary>
     byte[]? Resume(DeferredTask task, KeySpace keys, ILogger logger);
 }

@@ -14,7 +14,9 @@ public sealed class KeySpace
     /// <summary>The bytes that one command, script or transaction may read from the store.</summary>
     public const int MaxReadBytes = 32 << 20;
 
-    /// <summary>The bytes of the entries and messages that one command, script or transaction may leave.</summary>
+    /// <summary>
+    /// The bytes of the entries and Pub/Sub messages that one command, script or transaction may write and publish.
+    /// </summary>
     public const int MaxWrittenBytes = 16 << 20;
 
     /// <summary>The time that one command or transaction may take, see <see cref="CommandClock"/>.</summary>
@@ -62,7 +64,7 @@ public sealed class KeySpace
     /// <summary>Measures the time of the current command.</summary>
     public CommandClock Clock { get; }
 
-    /// <summary>The random number generator, for commands that are not <see cref="CommandWork.Light"/>.</summary>
+    /// <summary>The random number generator, for commands that are not <see cref="CostClass.Light"/>.</summary>
     public Random Random { get; }
 
     /// <summary>The maximum length of a string, in bytes.</summary>
@@ -101,9 +103,9 @@ public sealed class KeySpace
 
     /// <summary>
     /// The time limit for each command of a query; null in a batch. If it is below <see cref="MaxTime"/>, a command
-    /// that exceeds it is only too costly.
+    /// that exceeds it gets a <see cref="TooCostlyException"/>, and runs again with more time.
     /// </summary>
-    internal TimeSpan? QueryTime { get; init; }
+    internal TimeSpan? QueryTimeLimit { get; init; }
 
     /// <summary>The position of the batch's first entry. No other batch has it, so it makes ids unique.</summary>
     internal LogPosition FirstPosition { get; init; }
@@ -147,7 +149,7 @@ public sealed class KeySpace
     /// <summary>Returns the next existing keys with a prefix, in order, including the changes of the batch.</summary>
     /// <param name="prefix">The prefix. System keys are listed only under one of their own prefixes.</param>
     /// <param name="after">The key after which the page begins; null for the first page.</param>
-    /// <param name="maxKeys">The limit for the stored keys of the page.</param>
+    /// <param name="maxKeys">The maximum number of keys from the store. The batch can add more.</param>
     public HeaderPage Scan(string prefix, string? after, int maxKeys)
     {
         CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
@@ -191,7 +193,7 @@ public sealed class KeySpace
     public void Put(string key, byte[] value, ValueFormat format = default, DateTimeOffset? expiresAt = null) =>
         Set(new Entry(key, value, format, PendingVersion, expiresAt));
 
-    /// <summary>Stores a task, which is due after a delay. Replaces a task of the same kind and id.</summary>
+    /// <summary>Stores a deferred task, which is due after a delay. Replaces a task of the same kind and id.</summary>
     public void Defer(DeferredTask task, TimeSpan delay = default) =>
         Put(SystemKeys.OfTask(task.Kind, task.Id), task.State, expiresAt: Now + delay);
 
@@ -252,7 +254,7 @@ public sealed class KeySpace
         }
 
         _workAtClockReading = Work;
-        TimeSpan limit = QueryTime ?? MaxTime;
+        TimeSpan limit = QueryTimeLimit ?? MaxTime;
         if (Clock.Read() > limit)
         {
             throw limit < MaxTime
@@ -261,7 +263,10 @@ public sealed class KeySpace
         }
     }
 
-    /// <summary>Sets a savepoint for a command, a part of one, or a call of a script. Savepoints nest.</summary>
+    /// <summary>
+    /// Sets a savepoint for a command, a command within a transaction, or a command that a script calls. Savepoints
+    /// nest.
+    /// </summary>
     public void SetSavepoint()
     {
         if (_savepointCount == _savepoints.Count)
@@ -271,8 +276,14 @@ public sealed class KeySpace
 
         Savepoint savepoint = _savepoints[_savepointCount];
         _savepointCount++;
-        savepoint.Former.Clear();
-        savepoint.Counts = new Counts(WriteCount, _writtenBytes, NewTrees.Count, Messages.Count, HasRemovedElements);
+        savepoint.PreviousChanges.Clear();
+        savepoint.Counters = new Counters(
+            WriteCount,
+            _writtenBytes,
+            NewTrees.Count,
+            Messages.Count,
+            HasRemovedElements
+        );
     }
 
     /// <summary>Removes the innermost savepoint. Its changes stay, unless an outer one is rolled back.</summary>
@@ -281,9 +292,9 @@ public sealed class KeySpace
         _savepointCount--;
         if (_savepointCount > 0)
         {
-            foreach ((string key, Change? former) in _savepoints[_savepointCount].Former)
+            foreach ((string key, Change? former) in _savepoints[_savepointCount].PreviousChanges)
             {
-                _savepoints[_savepointCount - 1].Former.TryAdd(key, former);
+                _savepoints[_savepointCount - 1].PreviousChanges.TryAdd(key, former);
             }
         }
     }
@@ -293,7 +304,7 @@ public sealed class KeySpace
     {
         _savepointCount--;
         Savepoint savepoint = _savepoints[_savepointCount];
-        foreach ((string key, Change? former) in savepoint.Former)
+        foreach ((string key, Change? former) in savepoint.PreviousChanges)
         {
             _changed.Remove(key);
             if (former is { } change)
@@ -302,12 +313,12 @@ public sealed class KeySpace
             }
         }
 
-        Counts counts = savepoint.Counts;
-        WriteCount = counts.Writes;
-        _writtenBytes = counts.WrittenBytes;
-        NewTrees.RemoveRange(counts.Trees, NewTrees.Count - counts.Trees);
-        Messages.RemoveRange(counts.Messages, Messages.Count - counts.Messages);
-        HasRemovedElements = counts.HasRemovedElements;
+        Counters counters = savepoint.Counters;
+        WriteCount = counters.Writes;
+        _writtenBytes = counters.WrittenBytes;
+        NewTrees.RemoveRange(counters.Trees, NewTrees.Count - counters.Trees);
+        Messages.RemoveRange(counters.Messages, Messages.Count - counters.Messages);
+        HasRemovedElements = counters.HasRemovedElements;
     }
 
     /// <summary>Begins the next command, which has limits of its own.</summary>
@@ -322,8 +333,8 @@ public sealed class KeySpace
     }
 
     /// <summary>
-    /// Passes on the final entry of each changed key, and forgets the changes. The receiver updates
-    /// <see cref="Stored"/>.
+    /// Calls <paramref name="take"/> with the final entry of each changed key, and forgets the changes. The callback
+    /// updates <see cref="Stored"/>.
     /// </summary>
     internal void TakeChanges(Action<Entry> take)
     {
@@ -348,7 +359,7 @@ public sealed class KeySpace
             state = Load(key, needsValue);
         }
 
-        // A task stays until it is finished.
+        // System keys never expire here: a deferred task's expiry time is its due time.
         if (state.Live?.HasExpired(Now) != true || SystemKeys.IsSystem(key))
         {
             return state;
@@ -364,7 +375,7 @@ public sealed class KeySpace
 
     private KeyState Load(string key, bool needsValue)
     {
-        KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTime is not null);
+        KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
         Stored[key] = state;
         int bytes = Entry.SizeOfKey(key) + (state.Value?.Length ?? 0);
         Work += LookupWork + bytes;
@@ -384,7 +395,7 @@ public sealed class KeySpace
         bool wasChanged = _changed.TryGetValue(entry.Key, out Change former);
         if (_savepointCount > 0)
         {
-            _savepoints[_savepointCount - 1].Former.TryAdd(entry.Key, wasChanged ? former : null);
+            _savepoints[_savepointCount - 1].PreviousChanges.TryAdd(entry.Key, wasChanged ? former : null);
         }
 
         _changed[entry.Key] = new Change(entry, _commandNumber);
@@ -392,8 +403,8 @@ public sealed class KeySpace
         // An entry that is overwritten within the batch never reaches the disk.
         int overwrittenBytes = wasChanged ? former.Entry.SizeBytes : 0;
         UsedBytes += entry.SizeBytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
-        bool isOwnChange = wasChanged && former.CommandNumber == _commandNumber;
-        AddWrite(isOwnChange ? entry.SizeBytes - overwrittenBytes : entry.SizeBytes);
+        bool wasChangedByThisCommand = wasChanged && former.CommandNumber == _commandNumber;
+        AddWrite(wasChangedByThisCommand ? entry.SizeBytes - overwrittenBytes : entry.SizeBytes);
     }
 
     // The limits always leave room for two values of the largest size that the operator allows.
@@ -419,7 +430,7 @@ public sealed class KeySpace
 
     private readonly record struct Change(Entry Entry, int CommandNumber);
 
-    private readonly record struct Counts(
+    private readonly record struct Counters(
         int Writes,
         long WrittenBytes,
         int Trees,
@@ -431,8 +442,8 @@ public sealed class KeySpace
     private sealed class Savepoint
     {
         // For each key that has changed since: its change before the savepoint, or null if it had none.
-        public Dictionary<string, Change?> Former { get; } = [];
+        public Dictionary<string, Change?> PreviousChanges { get; } = [];
 
-        public Counts Counts { get; set; }
+        public Counters Counters { get; set; }
     }
 }

@@ -45,7 +45,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
 
     /// <summary>
     /// Returns how many of the first entries have values that together fit into <paramref name="maxValueBytes"/>. The
-    /// first entry always counts.
+    /// first entry is always included.
     /// </summary>
     internal static int CountThatFit(IEnumerable<Entry?> entries, long maxValueBytes)
     {
@@ -68,7 +68,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     /// <summary>Creates the result of a successful strong read of <paramref name="keyCount"/> keys.</summary>
     internal static MultiGetResult OfSnapshot(Entry?[] entries, string name, int keyCount)
     {
-        var read = new ReadResult(ReadOutcome.Found, Entry: null, name, Forwarding: Forwarding.Request);
+        var read = new ReadResult(ReadOutcome.Found, Entry: null, name, ForwardReason: ForwardReason.Request);
         int? next = entries.Length < keyCount ? entries.Length : null;
         return new MultiGetResult(read, entries, next);
     }
@@ -130,17 +130,17 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     private static ReadResult Combine(ReadResult[] results, string name)
     {
         int remoteIndex = Array.FindIndex(results, result =>
-            result.Node != name || result.Forwarding != Forwarding.None
+            result.Node != name || result.ForwardReason != ForwardReason.None
         );
         ReadResult reported = remoteIndex >= 0 ? results[remoteIndex] : results[0];
-        ReadResult[] fetched = [.. results.Where(static result => result.Forwarding != Forwarding.None)];
+        ReadResult[] fetched = [.. results.Where(static result => result.ForwardReason != ForwardReason.None)];
         return reported with
         {
             Outcome = ReadOutcome.Found,
             Entry = null,
             Detail = null,
             Age = results.Max(static result => result.Age),
-            Forwarding = fetched.Length > 0 ? fetched[0].Forwarding : Forwarding.None,
+            ForwardReason = fetched.Length > 0 ? fetched[0].ForwardReason : ForwardReason.None,
             IsStored = fetched.Length > 0 && fetched.All(static result => result.IsStored),
             Origin = null,
             RemainingTimeToLive = null,

@@ -7,7 +7,7 @@ public abstract record PrimaryRequest
     /// <summary>Identifies the request, so that a repeated request is done only once.</summary>
     public abstract IdempotencyToken? IdempotencyToken { get; init; }
 
-    /// <summary>The limit for values, in bytes.</summary>
+    /// <summary>The size limit for values, in bytes.</summary>
     public abstract long MaxBytes { get; init; }
 
     /// <summary>The approximate memory of this request, in bytes.</summary>

@@ -37,7 +37,7 @@ public readonly record struct ReadOptions(
 )
 {
     /// <summary>True if the default consistency is sufficient.</summary>
-    public bool AcceptsAnyAge => !IsStrong && MaxAge is null && MinSequence == 0;
+    public bool AcceptsDefaultConsistency => !IsStrong && MaxAge is null && MinSequence == 0;
 
     /// <summary>Returns the maximum age of the data, given the process' staleness bound.</summary>
     public TimeSpan EffectiveBound(TimeSpan stalenessBound)
@@ -74,7 +74,7 @@ public enum ReadOutcome
 }
 
 /// <summary>The reason for which a node forwarded a read (RFC 9211, section 2.2).</summary>
-public enum Forwarding
+public enum ForwardReason
 {
     /// <summary>It was not forwarded: a hit.</summary>
     None = 0,
@@ -95,7 +95,7 @@ public enum Forwarding
 /// <param name="Node">The name of the node that answered.</param>
 /// <param name="Detail">An explanation for the caller if there is no entry.</param>
 /// <param name="Age">The time since the data was last known to be current; never negative.</param>
-/// <param name="Forwarding">The reason for which the read was forwarded, if it was.</param>
+/// <param name="ForwardReason">The reason for which the read was forwarded, if it was.</param>
 /// <param name="IsStored">True if the fetched entry was cached.</param>
 /// <param name="Origin">
 /// The timeline and the position at which the entry was read. Always set if the read asked for it with
@@ -109,7 +109,7 @@ public readonly record struct ReadResult(
     [property: Id(2)] string Node,
     [property: Id(3)] string? Detail = null,
     [property: Id(4)] TimeSpan Age = default,
-    [property: Id(5)] Forwarding Forwarding = Forwarding.None,
+    [property: Id(5)] ForwardReason ForwardReason = ForwardReason.None,
     [property: Id(6)] bool IsStored = false,
     [property: Id(7)] Origin? Origin = null,
     [property: Id(8)] TimeSpan? RemainingTimeToLive = null

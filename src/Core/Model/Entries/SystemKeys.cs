@@ -5,8 +5,8 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// The keys that the masters keep for themselves. They begin with NUL, which other keys cannot contain, and a letter
-/// for their kind. Batches, syncs and backups include system keys. Counts, listings, the change feed and invalidations
-/// do not.
+/// for their kind. Batches, syncs and backups include system keys. Key counts, listings, the change feed and
+/// invalidations do not.
 /// </summary>
 public static class SystemKeys
 {
@@ -58,7 +58,9 @@ public static class SystemKeys
         return ShortRecordPrefix + Base64Url.EncodeToString(shortHash);
     }
 
-    /// <summary>Returns the system key with the sequence through which these databases are evicted.</summary>
+    /// <summary>
+    /// Returns the system key that stores the progress of eviction in these Redis databases, as a sequence of the log.
+    /// </summary>
     public static string EvictedThrough(IEnumerable<int> databases) => "\0e" + string.Join(',', databases.Order());
 
     /// <summary>
@@ -89,7 +91,7 @@ public static class SystemKeys
     /// <summary>Returns the beginning of the keys of all pages of a collection.</summary>
     public static string PagesOf(string treeId) => $"{PagePrefix}{treeId}/";
 
-    /// <summary>Returns whether a key is that of a page. Pages count toward the quota.</summary>
+    /// <summary>Returns whether a key is that of a collection's page. Pages count toward the quota.</summary>
     public static bool IsPage(string key) => HasPrefix(key, PagePrefix);
 
     /// <summary>Returns the key of a <see cref="DeferredTask"/>.</summary>
@@ -109,7 +111,7 @@ public static class SystemKeys
     public static bool IsInDigest(string key) =>
         !IsSystem(key) || IsPage(key) || HasPrefix(key, TaskPrefix) || HasPrefix(key, ScriptPrefix);
 
-    /// <summary>Returns a key as messages name it. A page is named with the id of its tree.</summary>
+    /// <summary>Formats a key for logs and error messages. A page is named with the id of its tree.</summary>
     public static string NameOf(string key)
     {
         if (IsPage(key))

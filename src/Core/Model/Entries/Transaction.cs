@@ -13,7 +13,7 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="IdempotencyToken">Identifies the request, so that a repeated request is done only once.</param>
 /// <param name="MaxBytes">
 /// The limit in bytes for the total size of two kinds of values: those that the written keys have after the
-/// transaction, and those in conditions. So the existing value of a touched key counts too.
+/// transaction, and those in conditions. So the existing value of a key in a <see cref="WriteKind.Touch"/> counts too.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(

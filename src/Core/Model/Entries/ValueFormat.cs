@@ -45,8 +45,8 @@ public readonly record struct ValueFormat(
     }
 
     /// <summary>
-    /// Returns the bytes for rows, messages and hashes: the type, and then either the media type, or the length and the
-    /// tree. The default has no bytes.
+    /// Returns the bytes that are stored, sent and hashed: the type, and then either the media type, or the length and
+    /// the tree. The default has no bytes.
     /// </summary>
     public byte[] Encode()
     {

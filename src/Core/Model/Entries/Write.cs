@@ -39,10 +39,10 @@ public sealed record Write(
 )
 {
     /// <summary>
-    /// The size in bytes above which a write counts as long. Long writes wait in their own queue, so that they do not
-    /// delay short ones.
+    /// The size in bytes above which a write counts as large. Large writes wait in their own queue, so that they do not
+    /// delay small ones.
     /// </summary>
-    public const int LongWriteBytes = 64 << 10;
+    public const int LargeWriteBytes = 64 << 10;
 
     /// <summary>The approximate memory of this write, in bytes.</summary>
     public int SizeBytes => Entry.SizeOfKey(Key) + (Value?.Length ?? 0);

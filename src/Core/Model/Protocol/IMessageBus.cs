@@ -13,7 +13,7 @@ public interface IMessageBus
     /// Sends a request to the <c>PubSubBroker</c> of the primary. Repeats the request after a failover, if repeating is
     /// safe.
     /// </summary>
-    ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
+    ValueTask<MessageReply> CallBrokerAsync(MessageRequest request);
 }
 
 /// <summary>A message that a client has published. It is never stored.</summary>

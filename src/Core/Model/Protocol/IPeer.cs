@@ -26,8 +26,8 @@ public interface IPeer : INamedNode
     Task<ReplicateReply> ReplicateAsync(ReplicateRequest request);
 
     /// <summary>Compares logs in a new view. The other in-sync master drops entries that the primary lacks.</summary>
-    [Alias("Align"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<ReplicateReply> AlignAsync(AlignRequest request);
+    [Alias("ReconcileLog"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request);
 
     /// <summary>Asks the other master whether the epoch is still the newest.</summary>
     [Alias("ConfirmEpoch"), ResponseTimeout(CallTimeouts.Limit)]
@@ -128,8 +128,8 @@ public interface IPeer : INamedNode
     Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request);
 
     /// <summary>Publishes or fetches pub/sub messages, on the primary.</summary>
-    [Alias("ExchangeOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request);
+    [Alias("CallBrokerOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request);
 
     /// <summary>Returns applied changes after a position, on the primary. Waits a while for the first change.</summary>
     [Alias("Watch"), ResponseTimeout(CallTimeouts.Limit)]

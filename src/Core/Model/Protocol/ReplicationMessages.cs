@@ -121,7 +121,7 @@ public sealed record ReplicateRequest(
     [property: Id(4)] AppliedDigest Digest = default
 );
 
-/// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="AlignRequest"/>.</summary>
+/// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="ReconcileLogRequest"/>.</summary>
 /// <param name="Persisted">
 /// The other master has persisted the log through this position; <see langword="null"/> if it refuses.
 /// </param>
@@ -139,8 +139,8 @@ public sealed record ReplicateReply(
 /// <param name="To">The incarnation that the message is for.</param>
 /// <param name="Epochs">The epoch history of the primary's log.</param>
 /// <param name="End">The end of the primary's log.</param>
-[GenerateSerializer, Immutable, Alias("diststore.alignrequest")]
-public sealed record AlignRequest(
+[GenerateSerializer, Immutable, Alias("diststore.reconcilelogrequest")]
+public sealed record ReconcileLogRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId To,
     [property: Id(2)] EpochHistory Epochs,
@@ -167,13 +167,13 @@ public sealed record LogReply([property: Id(0)] LogPresence Presence, [property:
 
 /// <summary>A learner's progress in its view.</summary>
 /// <param name="PagesFetched">Pages that it has fetched in this sync.</param>
-/// <param name="WasFullySynced">True if it has caught up with the primary at least once.</param>
+/// <param name="HasCaughtUp">True if it has caught up with the primary at least once.</param>
 /// <param name="IsFullSync">True if it fetches all data, and not only changes.</param>
 /// <param name="IsStreaming">True if it receives batches.</param>
 [GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
 public sealed record LearnerReport(
     [property: Id(0)] long PagesFetched,
-    [property: Id(1)] bool WasFullySynced,
+    [property: Id(1)] bool HasCaughtUp,
     [property: Id(2)] bool IsFullSync,
     [property: Id(3)] bool IsStreaming
 );
@@ -279,7 +279,7 @@ public sealed record PingReply(
     }
 
     /// <summary>Returns whether that master has just answered a ping of the node.</summary>
-    public bool HasReached(MasterId master) => Reached is not null && Reached.Contains(master);
+    public bool HasContacted(MasterId master) => Reached is not null && Reached.Contains(master);
 }
 
 /// <summary>
@@ -426,7 +426,7 @@ public sealed record LocalReply([property: Id(0)] Entry? Entry);
 
 /// <summary>The reply to a <see cref="ChangesQuery"/>.</summary>
 /// <param name="Page">The changes; <see langword="null"/> if the node is not a ready primary.</param>
-/// <param name="IsGone">
+/// <param name="HasResumeTokenExpired">
 /// The watcher cannot continue from its resume token, see <see cref="ChangesOutcome.Gone"/>.
 /// </param>
 /// <param name="View">The newest view that the node knows.</param>
@@ -434,7 +434,7 @@ public sealed record LocalReply([property: Id(0)] Entry? Entry);
 [GenerateSerializer, Immutable, Alias("diststore.watchreply")]
 public sealed record WatchReply(
     [property: Id(0)] ChangesResult? Page,
-    [property: Id(1)] bool IsGone,
+    [property: Id(1)] bool HasResumeTokenExpired,
     [property: Id(2)] MasterView? View,
     [property: Id(3)] bool IsBusy = false
 );

@@ -70,7 +70,7 @@ public interface IStore : IAsyncDisposable
     /// Drops the pending batches that the primary's log lacks. <paramref name="epochs"/> and <paramref name="end"/>
     /// describe that log. Returns <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen.
     /// </summary>
-    ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end);
+    ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end);
 
     /// <summary>
     /// Applies the pending batches up to <paramref name="commit"/>. Does nothing if no pending batch ends there: the

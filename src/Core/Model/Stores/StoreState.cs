@@ -185,7 +185,7 @@ public sealed record StoreState(
     /// <param name="epoch">The request's epoch.</param>
     /// <param name="epochs">The epoch history of the primary's log.</param>
     /// <param name="end">The end of the primary's log.</param>
-    public StoreState? AlignedTo(long epoch, EpochHistory epochs, LogPosition end)
+    public StoreState? ReconciledWith(long epoch, EpochHistory epochs, LogPosition end)
     {
         if (epoch < HighestEpoch)
         {

@@ -62,7 +62,7 @@ internal static class DatagramCodec
         return BinaryPrimitives.ReadUInt64BigEndian(hash);
     }
 
-    /// <summary>Writes a query. Returns the length of the datagram in bytes.</summary>
+    /// <summary>Writes a who-has query. Returns the length of the datagram in bytes.</summary>
     /// <param name="destination">At least <see cref="MaxBytes"/> long.</param>
     /// <param name="clusterKey">Authenticates the datagram; empty for none.</param>
     /// <param name="sender">This node's id, see <see cref="SenderOf"/>.</param>

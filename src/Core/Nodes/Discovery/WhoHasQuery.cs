@@ -49,7 +49,9 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
         MasterHasNone = false;
     }
 
-    /// <summary>Records a response of <paramref name="node"/>, and wakes the reader. Ignores a surplus one.</summary>
+    /// <summary>
+    /// Records a response of <paramref name="node"/>, and wakes the reader. Ignores responses beyond the limits.
+    /// </summary>
     public void OnResponse(string node, DatagramType type)
     {
         switch (type)

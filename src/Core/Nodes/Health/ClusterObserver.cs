@@ -371,7 +371,7 @@ internal sealed class ClusterObserver(
     {
         int before = _outageRounds;
 
-        // An isolated secondary cannot tell whether the cluster goes on. IsolationCheck logs its state.
+        // An isolated secondary cannot tell whether the rest of the cluster still works. IsolationCheck logs its state.
         bool cannotReplacePrimary =
             _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable && !IsIsolated;
         bool isOutage = _availability.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;

@@ -34,7 +34,7 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     private int _waitingPolls;
 
     // The age of the data that this node serves; null if it serves none. A reply carries this age, and so promises that
-    // roleManager.Changes has every write that was acknowledged longer ago. This holds on masters too.
+    // roleManager.Changes has every write that was acknowledged more than this age ago. This holds on masters too.
     private TimeSpan? DataAge
     {
         get
@@ -83,7 +83,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     {
         TimeSpan wait = LimitToMaxWait(request.Wait);
 
-        // This node's own polls go on, so its freshness and its check of the primary do not depend on this call.
+        // Forwards the poll to the primary. This node's InvalidationPoller still polls too, so the node stays fresh and
+        // notices a failed primary without this call.
         if (request.IsForPrimary && roleManager.Views.Active is { } view && view.Primary.Name != context.Self.Name)
         {
             TimeSpan timeout = wait + LimitToMaxWait(request.MaxAge);

@@ -42,13 +42,13 @@ internal sealed class InvalidationPoller
         ResetFailingTime();
     }
 
-    /// <summary>The time since the last successful poll, or since the node entered its view. Thread-safe.</summary>
+    /// <summary>The time since the last successful poll, or since the node's view became active. Thread-safe.</summary>
     public TimeSpan FailingTime => _context.Time.GetElapsedTime(Volatile.Read(ref _failingSince));
 
     // The polls must meet two time limits. Cached entries may be MaxStaleness old. And each poll carries this node's
-    // report on whether it has local-only entries, which is valid for LocalOnlyBound. LocalOnlyBound is never longer
+    // report on whether it has local-only entries, which is valid for MaxLocalOnlyStaleness. That is never longer
     // than MaxStaleness, so it decides.
-    private TimeSpan Period => _context.Settings.LocalOnlyBound / PollsPerTimeLimit;
+    private TimeSpan Period => _context.Settings.MaxLocalOnlyStaleness / PollsPerTimeLimit;
 
     // A third of the staleness bound, but at least MinReplyTimeout and at most Settings.ReplyTimeout. The data's age
     // counts from the sending of the poll, so a later reply would be of little use.
@@ -92,7 +92,7 @@ internal sealed class InvalidationPoller
     {
         if (_roleManager.Primary is { } primary)
         {
-            // A put of a local-only entry ends sooner once the primary has acknowledged this node's report (see
+            // A put of a local-only entry completes sooner once the primary has acknowledged this node's report (see
             // LocalOnlyEntries). The primary needs no report from itself, because it can look at its own entries. So it
             // acknowledges its own report here.
             LocalEntriesReport ownReport = _roleManager.LocalEntries.CreateReport(timestamp: default);

@@ -127,7 +127,7 @@ internal sealed class CachedReads(
     private async Task<ReadResult> HandleMissAsync(string key, ReadOptions options)
     {
         // Only reads with the default consistency share a fetch.
-        if (!options.AcceptsAnyAge || options.MaxStale > TimeSpan.Zero)
+        if (!options.AcceptsDefaultConsistency || options.MaxStale > TimeSpan.Zero)
         {
             return await FetchAsync(key, options);
         }
@@ -173,7 +173,7 @@ internal sealed class CachedReads(
     {
         long sentAt = time.GetTimestamp();
         ReadResult[] results = await read(options);
-        if (options.AcceptsAnyAge && FindRequiredMaxAge(results, options) is { } maxAge)
+        if (options.AcceptsDefaultConsistency && FindRequiredMaxAge(results, options) is { } maxAge)
         {
             sentAt = time.GetTimestamp();
             results = await read(options with { MaxAge = maxAge < stalenessBound ? maxAge : stalenessBound });

@@ -69,8 +69,8 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
                 foreach ((int index, ReadResult result) in misses.Zip(fetched))
                 {
                     // If the look-up in this process gave a reason for the miss, the fetched result reports it.
-                    Forwarding reason = results[index].Forwarding;
-                    results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
+                    ForwardReason reason = results[index].ForwardReason;
+                    results[index] = reason == ForwardReason.None ? result : result with { ForwardReason = reason };
                     fetchedEnd = index + 1;
                 }
             }

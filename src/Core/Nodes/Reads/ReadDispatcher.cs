@@ -185,7 +185,7 @@ internal sealed class ReadDispatcher(
         bool mayReadHere = !options.OnlyIfCached && applied.Sequence >= options.MinSequence;
         Entry?[]? entries = mayReadHere ? TryReadUnderReadLease([key]) : null;
 
-        // This read is not forwarded. But every strong read reports Forwarding.Request, which means that the read
+        // This read is not forwarded. But every strong read reports ForwardReason.Request, which means that the read
         // demanded more than the default consistency.
         if (entries is [{ } entry])
         {
@@ -194,7 +194,7 @@ internal sealed class ReadDispatcher(
                     ReadOutcome.Found,
                     entry,
                     Name,
-                    Forwarding: Forwarding.Request,
+                    ForwardReason: ForwardReason.Request,
                     Origin: options.IncludesOrigin ? new Origin(timeline, applied) : null,
                     RemainingTimeToLive: entry.ExpiresAt - context.UtcNow
                 )
@@ -206,12 +206,12 @@ internal sealed class ReadDispatcher(
             return ValueTask.FromResult(
                 ReadPath.NotFound(Name, TimeSpan.Zero) with
                 {
-                    Forwarding = Forwarding.Request,
+                    ForwardReason = ForwardReason.Request,
                 }
             );
         }
 
-        return new ValueTask<ReadResult>(ForwardAsync(key, options, Forwarding.Request, cancellationToken));
+        return new ValueTask<ReadResult>(ForwardAsync(key, options, ForwardReason.Request, cancellationToken));
     }
 
     // The fast path of strong reads: the primary reads its memory on the caller's thread. Returns an element for each
@@ -238,7 +238,7 @@ internal sealed class ReadDispatcher(
         }
 
         // The view must be the same before and after the read. Otherwise this node may have lost its role meanwhile,
-        // and its store may be in a sync.
+        // and a sync may be overwriting its store.
         if (entries is null || !IsReadyPrimaryIn(view))
         {
             return null;
@@ -279,7 +279,7 @@ internal sealed class ReadDispatcher(
     private Task<ReadResult> ForwardAsync(
         string key,
         ReadOptions options,
-        Forwarding reason,
+        ForwardReason reason,
         CancellationToken cancellationToken
     )
     {
@@ -287,15 +287,15 @@ internal sealed class ReadDispatcher(
         return requests.ServeAsync(() => readPath.GetAsync(key, options, reason), whenStopped, cancellationToken);
     }
 
-    private Forwarding ForwardingReason(in LookupResult found)
+    private ForwardReason ForwardingReason(in LookupResult found)
     {
         if (found.Entry is null)
         {
-            return Forwarding.Miss;
+            return ForwardReason.Miss;
         }
 
         // An entry within the staleness bound is refused only if the request demands more than the default consistency.
-        return found.Age > context.Settings.MaxStaleness ? Forwarding.Stale : Forwarding.Request;
+        return found.Age > context.Settings.MaxStaleness ? ForwardReason.Stale : ForwardReason.Request;
     }
 
     // Returns null if the entry is missing, or is not fresh enough for the read.

@@ -45,13 +45,13 @@ internal sealed class ReadPath(
     private TimeSpan StalenessBound => context.Settings.MaxStaleness;
 
     // The primary's "not found" lists the nodes that may have local-only entries. The list is valid until its age
-    // reaches LocalOnlyBound. Half of LocalOnlyBound is allowed at the primary, and half is left for the network.
-    private TimeSpan MaxLocalOnlyListAge => context.Settings.LocalOnlyBound / 2;
+    // reaches MaxLocalOnlyStaleness. Half of that is allowed at the primary, and half is left for the network.
+    private TimeSpan MaxLocalOnlyListAge => context.Settings.MaxLocalOnlyStaleness / 2;
 
     /// <summary>
     /// Reads a key from other nodes. <paramref name="reason"/> says why this node's own data did not suffice.
     /// </summary>
-    public async Task<ReadResult> GetAsync(string key, ReadOptions options, Forwarding reason)
+    public async Task<ReadResult> GetAsync(string key, ReadOptions options, ForwardReason reason)
     {
         context.Instruments.ReadMissed();
         if (options.OnlyIfCached)
@@ -63,7 +63,7 @@ internal sealed class ReadPath(
         if (options.IsStrong || options.MinSequence > 0)
         {
             result = await AskPrimaryAsync(key, options);
-            return result with { Forwarding = reason };
+            return result with { ForwardReason = reason };
         }
 
         result = await JoinSearchAsync(key, options, out bool joinedEarlierSearch);
@@ -83,7 +83,7 @@ internal sealed class ReadPath(
 
         return result with
         {
-            Forwarding = reason,
+            ForwardReason = reason,
         };
     }
 
@@ -99,7 +99,7 @@ internal sealed class ReadPath(
         }
 
         ReadResult[] results = await Task.WhenAll(
-            keys.Take(MaxConcurrentSingleReads).Select(key => GetAsync(key, options, Forwarding.Miss))
+            keys.Take(MaxConcurrentSingleReads).Select(key => GetAsync(key, options, ForwardReason.Miss))
         );
         for (int i = 0; i < results.Length; i++)
         {
@@ -118,18 +118,18 @@ internal sealed class ReadPath(
         new(ReadOutcome.NotFound, Entry: null, name, "no node has this key", age);
 
     /// <summary>The result for a key that the node <paramref name="name"/> cannot serve by itself.</summary>
-    public static ReadResult NotCached(string name, Forwarding reason)
+    public static ReadResult NotCached(string name, ForwardReason reason)
     {
         string detail = reason switch
         {
-            Forwarding.Miss => "this node does not have this key",
-            Forwarding.Stale => "what this node has is too old",
+            ForwardReason.Miss => "this node does not have this key",
+            ForwardReason.Stale => "what this node has is too old",
             _ => "this node alone cannot give the requested consistency",
         };
-        return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail, Forwarding: reason);
+        return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail, ForwardReason: reason);
     }
 
-    private async Task<ReadResult> AnswerOnlyIfCachedAsync(string key, ReadOptions options, Forwarding reason)
+    private async Task<ReadResult> AnswerOnlyIfCachedAsync(string key, ReadOptions options, ForwardReason reason)
     {
         bool includesLocalOnly = options.Scope == ReadScope.IncludingLocalOnly;
         if (includesLocalOnly && await context.Store.ReadLocalOnlyAsync(key) is { } entry)
@@ -428,7 +428,7 @@ internal sealed class ReadPath(
     private bool HasStaleLocalOnlyList(FetchRequest request, PeerReply fetched) =>
         request.IncludesLocalHolders
         && fetched.Reply.Entry is null
-        && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;
+        && fetched.Age(context.Time) > context.Settings.MaxLocalOnlyStaleness;
 
     // The secondary cannot confirm that a key is missing, but it can return an entry.
     private async Task<PeerReply?> FetchFromSecondaryAsync(MasterView view, FetchRequest request)

@@ -8,22 +8,22 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
 /// Handles strong reads of many keys. The entries of such a read are a <em>snapshot</em>: they all come from one state
-/// of the primary. Short concurrent reads of this node's clients share a snapshot, and so a call. Thread-safe.
+/// of the primary. Concurrent reads of few keys share a snapshot, and so a call. Thread-safe.
 /// </summary>
 internal sealed class SnapshotPath
 {
-    // A read of more keys has a call of its own. Otherwise it would hold up the short reads.
+    // A read of more keys has a call of its own. Otherwise it would hold up the reads of few keys.
     private const int MaxKeysToShare = 100;
 
     // Limits the calls that are not shared. Their replies use the same connection as replication, and each can hold
     // MultiGetRequest.MaxValueBytes.
-    private const int MaxOwnCalls = 4;
+    private const int MaxUnsharedCalls = 4;
 
     private readonly NodeContext _context;
     private readonly RoleManager _roleManager;
     private readonly PrimaryLocator _locator;
     private readonly ActiveRequests _requests;
-    private readonly ConcurrencyLimiter _ownCalls;
+    private readonly ConcurrencyLimiter _unsharedCalls;
     private readonly RequestBatcher<string[], SnapshotReply?> _batcher;
 
     public SnapshotPath(NodeContext context, RoleManager roleManager, PrimaryLocator locator, ActiveRequests requests)
@@ -32,7 +32,7 @@ internal sealed class SnapshotPath
         _roleManager = roleManager;
         _locator = locator;
         _requests = requests;
-        _ownCalls = new ConcurrencyLimiter(MaxOwnCalls, MultiGet.MaxWaiting, locator.Timeout, context.Time);
+        _unsharedCalls = new ConcurrencyLimiter(MaxUnsharedCalls, MultiGet.MaxWaiting, locator.Timeout, context.Time);
 
         // A batch may wait longer than one call takes. Otherwise a lost primary would look like too many reads.
         TimeSpan maxWait = 2 * locator.Timeout;
@@ -54,7 +54,7 @@ internal sealed class SnapshotPath
             return shared;
         }
 
-        return await _ownCalls.RunAsync(() => AskPrimaryAsync(keys), () => Busy);
+        return await _unsharedCalls.RunAsync(() => AskPrimaryAsync(keys), () => Busy);
     }
 
     /// <summary>Reads the keys if this node is the primary. Node scheduler only.</summary>
@@ -90,7 +90,7 @@ internal sealed class SnapshotPath
             replies.AddRange(Split(shared, answered));
             if (answered.Length < sent.Length)
             {
-                break; // long values have filled the reply, or keys have expired
+                break; // large values have filled the reply, or keys have expired
             }
 
             replyBytes += shared.Entries.Sum(static entry => (long)(entry?.SizeBytes ?? 0));

@@ -6,7 +6,7 @@ namespace Diststore.Core.Nodes.Writes;
 /// <summary>
 /// Limits the total size of the writes that are being forwarded to another node. These writes share a connection with
 /// replication, and replication must not wait behind hundreds of megabytes. Writes above
-/// <see cref="Write.LongWriteBytes"/> are <em>long</em>. They have their own limit, so that they do not delay short
+/// <see cref="Write.LargeWriteBytes"/> are <em>large</em>. They have their own limit, so that they do not delay small
 /// writes. Thread-safe.
 /// </summary>
 /// <param name="timeout">The maximum wait of a write.</param>
@@ -21,17 +21,17 @@ public sealed class WriteForwardingLimiter(
     /// <summary>The message for a rejected write.</summary>
     public const string RejectionMessage = "too many writes are in progress";
 
-    /// <summary>The maximum total size of the short writes in progress, in bytes.</summary>
-    public const long MaxShortBytes = 4L << 20;
+    /// <summary>The maximum total size of the small writes in progress, in bytes.</summary>
+    public const long MaxSmallBytes = 4L << 20;
 
-    /// <summary>The maximum total size of the long writes in progress, in bytes.</summary>
-    public const long MaxLongBytes = 16L << 20;
+    /// <summary>The maximum total size of the large writes in progress, in bytes.</summary>
+    public const long MaxLargeBytes = 16L << 20;
 
-    /// <summary>The maximum number of waiting short writes, and also of waiting long writes.</summary>
+    /// <summary>The maximum number of waiting small writes, and also of waiting large writes.</summary>
     public const int MaxWaiting = 4096;
 
-    private readonly ConcurrencyLimiter _short = new(MaxShortBytes, MaxWaiting, timeout, time, options);
-    private readonly ConcurrencyLimiter _long = new(MaxLongBytes, MaxWaiting, timeout, time, options);
+    private readonly ConcurrencyLimiter _small = new(MaxSmallBytes, MaxWaiting, timeout, time, options);
+    private readonly ConcurrencyLimiter _large = new(MaxLargeBytes, MaxWaiting, timeout, time, options);
 
     /// <summary>Waits until a write of this size may be forwarded. Returns false if it is rejected.</summary>
     public ValueTask<bool> AcquireAsync(int bytes) => LimiterFor(bytes).AcquireAsync(bytes);
@@ -39,5 +39,5 @@ public sealed class WriteForwardingLimiter(
     /// <summary>Ends a write that <see cref="AcquireAsync"/> has admitted.</summary>
     public void Release(int bytes) => LimiterFor(bytes).Release(bytes);
 
-    private ConcurrencyLimiter LimiterFor(int bytes) => bytes > Write.LongWriteBytes ? _long : _short;
+    private ConcurrencyLimiter LimiterFor(int bytes) => bytes > Write.LargeWriteBytes ? _large : _small;
 }

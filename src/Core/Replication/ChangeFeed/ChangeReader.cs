@@ -72,7 +72,7 @@ internal sealed class ChangeReader(NodeContext context)
 
     /// <summary>
     /// The maximum length of each of two queues: the reads of entries that wait to start, and the scans of the change
-    /// index that wait to start. As many scans may wait because <see cref="MaxScans"/> others are running.
+    /// index that wait to start.
     /// </summary>
     public const int MaxWaiting = 1024;
 

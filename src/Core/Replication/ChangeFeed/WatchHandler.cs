@@ -85,7 +85,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     public void Wake() => _appliedOrEnded.NotifyAll();
 
     // The reply to a watcher that cannot resume from its resume token, and has to start again.
-    private static WatchReply Gone => new(Page: null, IsGone: true, View: null);
+    private static WatchReply Gone => new(Page: null, HasResumeTokenExpired: true, View: null);
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
     {
@@ -104,7 +104,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             return NotPrimary();
         }
 
-        if (IsGone(since, state))
+        if (HasResumeTokenExpired(since, state))
         {
             return Gone;
         }
@@ -123,7 +123,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
         if (scan is null)
         {
-            return new WatchReply(Page: null, IsGone: false, View: null, IsBusy: true);
+            return new WatchReply(Page: null, HasResumeTokenExpired: false, View: null, IsBusy: true);
         }
 
         // Checked again, because tombstones that the watcher needs may have been purged during the scan.
@@ -134,7 +134,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     // True if the watcher cannot continue from its position, for one of two reasons. Either since.TimelineBound, the
     // latest position that the watcher has seen, is not in this log. Or tombstones after since.CompactionBound were
     // purged.
-    private bool IsGone(ResumeToken since, StoreState state)
+    private bool HasResumeTokenExpired(ResumeToken since, StoreState state)
     {
         // The watcher followed another log if this log has a different epoch at the sequence of since.Position. If
         // since.Position equals since.TimelineBound, the checks of TimelineBound below find that out instead.
@@ -174,9 +174,9 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         return _pause;
     }
 
-    private WatchReply NotPrimary() => new(Page: null, IsGone: false, primary.NewestView);
+    private WatchReply NotPrimary() => new(Page: null, HasResumeTokenExpired: false, primary.NewestView);
 
-    private static WatchReply Page(ChangesResult page) => new(page, IsGone: false, View: null);
+    private static WatchReply Page(ChangesResult page) => new(page, HasResumeTokenExpired: false, View: null);
 
     private ChangesResult EmptyPage(ResumeToken scanned) =>
         new(

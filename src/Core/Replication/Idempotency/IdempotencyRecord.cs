@@ -23,8 +23,8 @@ internal static class IdempotencyRecord
     // status, the request's version, and the number of operation results.
     private const int FixedFieldsBytes = sizeof(byte) + sizeof(byte) + PositionBytes + sizeof(short);
 
-    // The size of one operation's result: the outcome, the version, a flag that is 1 for an addition, and the sum of
-    // the addition (0 for other operations).
+    // The size of one operation's result: the outcome, the version, a flag that is 1 for an increment, and the new
+    // number (0 for other operations).
     private const int ResultBytes = sizeof(byte) + PositionBytes + sizeof(byte) + sizeof(long);
 
     // Stored in place of the number of operation results if WriteEvaluation.Results is null.
@@ -53,7 +53,7 @@ internal static class IdempotencyRecord
         {
             Put(ref rest, (byte)result.Outcome);
             Put(ref rest, result.Version);
-            Put(ref rest, result.Number is null ? (byte)0 : (byte)1); // the flag for an addition
+            Put(ref rest, result.Number is null ? (byte)0 : (byte)1); // the flag for an increment
             BinaryPrimitives.WriteInt64LittleEndian(rest, result.Number ?? 0);
             rest = rest[sizeof(long)..];
         }
@@ -118,8 +118,8 @@ internal static class IdempotencyRecord
     /// fingerprint, because its idempotency key is random.
     /// </summary>
     /// <param name="pipelines">The results.</param>
-    /// <param name="savesRoom">True to omit all replies that may be omitted.</param>
-    public static byte[] OfPipelines(PipelineResult[] pipelines, bool savesRoom)
+    /// <param name="omitsOptionalReplies">True to omit all replies that may be omitted.</param>
+    public static byte[] OfPipelines(PipelineResult[] pipelines, bool omitsOptionalReplies)
     {
         using var bytes = new MemoryStream();
         using var record = new BinaryWriter(bytes);
@@ -127,7 +127,7 @@ internal static class IdempotencyRecord
         foreach (PipelineResult pipeline in pipelines)
         {
             long optionalBytes = pipeline.Results.Sum(static result => result.MustKeep ? 0L : result.Reply!.Length);
-            bool keepsAll = !savesRoom && optionalBytes <= MaxRepliesBytes;
+            bool keepsAll = !omitsOptionalReplies && optionalBytes <= MaxRepliesBytes;
             record.Write7BitEncodedInt(pipeline.Results.Length);
             foreach (CommandResult result in pipeline.Results)
             {

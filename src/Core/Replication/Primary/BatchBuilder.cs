@@ -11,7 +11,7 @@ namespace Diststore.Core.Replication.Primary;
 /// Builds a batch: evaluates requests in order on one <see cref="KeySpace"/>, assigns versions to their entries, and
 /// adds their idempotency records. One thread at a time.
 /// </summary>
-/// <param name="keys">The entries.</param>
+/// <param name="keys">The key space that the requests read and change.</param>
 /// <param name="logEnd">The last position of the log before this batch.</param>
 /// <param name="usage">
 /// Says which limits of the store are reached, and how far idempotency records have expired.
@@ -20,7 +20,8 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 {
     private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
 
-    // For each tree: the number of references that this batch adds, less those that it replaces. A rename does both.
+    // By B+tree id: the number of tree references that this batch adds, less those that it replaces. A rename does
+    // both.
     private readonly Dictionary<string, int> _referenceChanges = [];
 
     public Guid Timeline { get; init; }
@@ -115,10 +116,14 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     {
         var request = (CommandRequest)write.Request;
 
-        // A confirmed record loses its results, but stays. Otherwise a late duplicate would be evaluated again.
+        // Once the sender has confirmed that it has the results, the record drops them, but stays.
+        // Otherwise a late duplicate would be evaluated again.
         foreach (string key in request.Confirmed ?? [])
         {
-            AddSystemKey(SystemKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([], savesRoom: true));
+            AddSystemKey(
+                SystemKeys.ShortIdempotencyRecord(key),
+                IdempotencyRecord.OfPipelines([], omitsOptionalReplies: true)
+            );
         }
 
         int writesBefore = keys.WriteCount;
@@ -131,7 +136,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         {
             AddSystemKey(
                 recordKey,
-                IdempotencyRecord.OfPipelines(pipelines, savesRoom: usage.ShortIdempotency.IsHalfFull)
+                IdempotencyRecord.OfPipelines(pipelines, omitsOptionalReplies: usage.ShortIdempotency.IsHalfFull)
             );
         }
 

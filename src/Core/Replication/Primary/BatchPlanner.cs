@@ -63,12 +63,14 @@ internal static class BatchPlanner
         return (states, fitting);
     }
 
-    /// <summary>Returns whether commands can take long, or need values that were not read ahead.</summary>
-    public static bool IsHeavy(WaitingWrite write, Dictionary<string, KeyState> states)
+    /// <summary>
+    /// Returns whether commands can take long, or need values that <see cref="ReadAsync"/> has not loaded.
+    /// </summary>
+    public static bool NeedsCommandThread(WaitingWrite write, Dictionary<string, KeyState> states)
     {
         foreach (Command command in CommandsOf(write))
         {
-            if (command.Work != CommandWork.Light)
+            if (command.Cost != CostClass.Light)
             {
                 return true;
             }
@@ -163,7 +165,7 @@ internal static class BatchPlanner
 
     /// <summary>
     /// Returns the total size in bytes of the values that a request writes or compares. A touch writes the stored value
-    /// again. An addition counts with the size of the longest number.
+    /// again. An increment counts with the size of the longest number.
     /// </summary>
     public static long ValueBytes(Transaction request, Dictionary<string, KeyState> states)
     {
@@ -182,8 +184,8 @@ internal static class BatchPlanner
     }
 
     /// <summary>
-    /// Returns the keys whose stored values the evaluation needs: keys that are touched, added to, compared by value or
-    /// read by a command, and the keys of idempotency records.
+    /// Returns the keys whose stored values the evaluation needs: keys that are touched, incremented, compared by value
+    /// or read by a command, and the keys of idempotency records.
     /// </summary>
     public static IEnumerable<string> KeysWithNeededValues(
         IReadOnlyCollection<WaitingWrite> writes,
@@ -214,7 +216,7 @@ internal static class BatchPlanner
             Write[] operations = isTooLarge ? [] : request.Operations;
             foreach (Write operation in operations)
             {
-                // A value longer than IntegerValue.MaxBytes is no number. An addition to it fails, so it need not be
+                // A value longer than IntegerValue.MaxBytes is no number. An increment of it fails, so it need not be
                 // read.
                 bool addsToNumber =
                     operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes;

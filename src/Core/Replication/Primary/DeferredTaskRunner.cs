@@ -12,15 +12,15 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
 {
     private const int MaxTasksPerRequest = 128;
 
-    // The limit for _pageDebt. A long page counts once more for each BytesPerPage.
+    // The limit for _pageDebt. A large B+tree page counts once more for each BytesPerPage.
     private const int MaxPageDebt = 256;
     private const int BytesPerPage = 4096;
 
-    // Tasks wait among the slow writes, like a client whose pipelines take this long. A step takes less, but with that
-    // time a client would wait for a hundred steps after a command of one second.
+    // Tasks wait among the slow writes, like a client whose pipelines take this long. A step takes less. But with its
+    // true cost, fair queueing would put a hundred steps before a client whose last command took one second.
     private static readonly TimeSpan ExpectedCost = TimeSpan.FromMilliseconds(100);
 
-    private long _pageDebt; // the written pages less the deleted ones, since no page last waited for its deletion
+    private long _pageDebt; // pages written minus pages deleted; reset when no page awaits deletion
 
     /// <summary>Runs the tasks of one kind until the role ends.</summary>
     public async Task RunAsync(TaskKind kind)
@@ -41,18 +41,19 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
     }
 
     /// <summary>
-    /// Returns the deletion of pages that must precede the next batch, or null. As long as dropped pages exist, the
-    /// primary deletes as many pages as clients write. So no client makes garbage faster than it goes. If
-    /// <paramref name="needsRoom"/> is true, all dropped pages go first.
+    /// Returns the deletion of B+tree pages that must precede the next batch, or null. As long as pages of deleted
+    /// trees or subtrees remain, the primary deletes as many pages as clients write. So no client makes garbage faster
+    /// than it is deleted. If <paramref name="needsRoom"/> is true, all such pages are deleted first.
     /// </summary>
-    public async ValueTask<PrimaryRequest?> NextUrgentStepsAsync(bool needsRoom)
+    public async ValueTask<PrimaryRequest?> NextPageDeletionsAsync(bool needsRoom)
     {
         if (!needsRoom && _pageDebt < MaxPageDebt)
         {
             return null;
         }
 
-        PrimaryRequest? steps = await NextStepsAsync(TaskKind.DropTree) ?? await NextStepsAsync(TaskKind.CutSubtrees);
+        PrimaryRequest? steps = await NextStepsAsync(TaskKind.DropTree)
+            ?? await NextStepsAsync(TaskKind.DeleteSubtrees);
         if (steps is null)
         {
             _pageDebt = 0;
@@ -61,7 +62,7 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
         return steps;
     }
 
-    /// <summary>Counts the pages of an applied batch.</summary>
+    /// <summary>Counts the B+tree pages that an applied batch wrote or deleted.</summary>
     public void OnApplied(Batch batch)
     {
         foreach (Entry entry in batch.Entries)

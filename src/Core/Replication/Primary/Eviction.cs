@@ -16,14 +16,14 @@ internal sealed class Eviction(NodeContext context)
     private const double StartShare = 0.9;
     private const double TargetShare = 0.89;
 
-    private const int MaxRowsPerStep = 4096; // of the change index, and again of pages
+    private const int MaxRowsPerStep = 4096; // limits rows of the change index and, separately, B+tree pages
     private const int MaxKeysPerStep = 1024;
-    private const int PassEveryEntries = 4 * MaxRowsPerStep; // of the log, while there is room
+    private const int SkipAheadEveryEntries = 4 * MaxRowsPerStep; // log entries between two scans while there is room
 
     private readonly string _progressKey = SystemKeys.EvictedThrough(context.Settings.EvictableDatabases);
-    private long _nextPassAt; // a sequence of the log
+    private long _nextSkipAheadAt; // a sequence of the log
 
-    /// <summary>The number of keys that were evicted in this role.</summary>
+    /// <summary>The number of keys that were evicted since this node became the primary.</summary>
     public long EvictedKeys { get; private set; }
 
     /// <summary>True if the data is near its quota.</summary>
@@ -39,10 +39,11 @@ internal sealed class Eviction(NodeContext context)
             return null;
         }
 
-        // The older keys of other databases are passed while there is room. Later, writers would get OOM meanwhile.
+        // While there is room, skip ahead over non-evictable keys. At the quota, writers would get OOM during that
+        // scan.
         if (!NeedsRoom)
         {
-            return state.Applied.Sequence >= _nextPassAt ? await DeleteOldestAsync(missingBytes: 0) : null;
+            return state.Applied.Sequence >= _nextSkipAheadAt ? await DeleteOldestAsync(bytesToFree: 0) : null;
         }
 
         if (context.Settings.EvictableDatabases.Sum(state.KeyCounts.KeysOf) == 0)
@@ -61,13 +62,13 @@ internal sealed class Eviction(NodeContext context)
         context.Instruments.EntriesEvicted(deleted);
     }
 
-    // The progress in the change index is in the log too. Otherwise each new primary would first have to pass all older
-    // keys of other databases, and the tombstones of an hour.
-    private async Task<Transaction?> DeleteOldestAsync(long missingBytes)
+    // The progress in the change index is in the log too. Otherwise each new primary would first have to skip all older
+    // non-evictable keys, and all retained tombstones.
+    private async Task<Transaction?> DeleteOldestAsync(long bytesToFree)
     {
         Entry? progress = await context.Store.ReadAsync(_progressKey);
         long from = progress is null ? 0 : SystemKeys.ReadSequence(progress);
-        bool hasRoom = missingBytes <= 0;
+        bool hasRoom = bytesToFree <= 0;
         ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(from, MaxRowsPerStep);
         IndexedChange[] rows = [.. page.Rows.Where(IsEvictable).Take(MaxKeysPerStep)];
         IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync([
@@ -76,34 +77,34 @@ internal sealed class Eviction(NodeContext context)
         long through = rows.Length == MaxKeysPerStep ? rows[^1].Sequence : page.Through;
 
         List<Write> writes = [];
-        int pageRows = 0;
+        int scannedTreePages = 0;
         foreach (EntryHeader header in headers.OfType<EntryHeader>().Where(static header => !header.IsTombstone))
         {
-            if (missingBytes <= 0 || pageRows >= MaxRowsPerStep)
+            if (bytesToFree <= 0 || scannedTreePages >= MaxRowsPerStep)
             {
                 through = header.Version.Sequence - 1;
                 break;
             }
 
             writes.Add(new Write(header.Key, Value: null));
-            missingBytes -= SizeOf(header);
+            bytesToFree -= SizeOf(header);
             if (header.Format.Tree is { } treeId)
             {
                 var scan = new HeaderScan(SystemKeys.PagesOf(treeId), After: null, MaxRowsPerStep, ListQuery.MaxBytes);
                 HeaderPage pages = await context.Store.ScanHeadersAsync(scan);
-                missingBytes = pages.Next is null ? missingBytes - pages.Headers.Sum(SizeOf) : 0;
-                pageRows += pages.ScannedRows;
+                bytesToFree = pages.Next is null ? bytesToFree - pages.Headers.Sum(SizeOf) : 0;
+                scannedTreePages += pages.ScannedRows;
             }
         }
 
         if (hasRoom && through - from < MaxKeysPerStep)
         {
-            _nextPassAt = page.Applied.Sequence + PassEveryEntries;
+            _nextSkipAheadAt = page.Applied.Sequence + SkipAheadEveryEntries;
             return null;
         }
 
-        // The evictable databases have keys, but none follows. This can happen after a forced election of an incomplete
-        // store.
+        // The evictable databases have keys, but none after the stored progress. This can happen after a forced
+        // election of an incomplete store.
         if (!hasRoom && writes.Count == 0 && through == page.Applied.Sequence)
         {
             through = 0;

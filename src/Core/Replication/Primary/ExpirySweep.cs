@@ -48,7 +48,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
             return false;
         }
 
-        // Each transaction does that for the keys that it names.
+        // Any transaction writes tombstones for the expired keys that it names, so this one needs no operations.
         var transaction = new Transaction(
             Operations: [],
             [.. keys.Select(static key => new KeyCondition(key, Always))]

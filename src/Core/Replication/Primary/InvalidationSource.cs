@@ -118,5 +118,5 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
     }
 
     private static LocalEntriesDirectory CreateDirectory(NodeContext context) =>
-        new(context.Random.NextInt64(1, long.MaxValue), context.Time, context.Settings.LocalOnlyBound);
+        new(context.Random.NextInt64(1, long.MaxValue), context.Time, context.Settings.MaxLocalOnlyStaleness);
 }

@@ -13,7 +13,7 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
-    // The other master gets a further ReplyTimeout for each such part of a batch. Otherwise a large script or
+    // The other master gets a further ReplyTimeout per this many bytes of a batch. Otherwise a large script or
     // transaction would remove it from the in-sync set.
     private const int BytesPerTimeout = 8 << 20;
 

@@ -7,14 +7,14 @@ namespace Diststore.Core.Replication.Primary;
 /// Passes the commands of one batch or one query to the command engine, until their time or their bytes are used up.
 /// One thread at a time.
 /// </summary>
-/// <param name="keys">The entries.</param>
+/// <param name="keys">The key space that the commands read and change.</param>
 /// <param name="context">The node's services. Only the thread-safe ones are used.</param>
-/// <param name="isTimed">False if all commands are known to be quick.</param>
-internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool isTimed)
+/// <param name="hasTimeLimit">False if all commands are known to be quick.</param>
+internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool hasTimeLimit)
 {
     private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
 
-    // No command begins later, because other requests wait for it.
+    // No further command begins after this time, because other requests are waiting.
     private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
 
@@ -24,7 +24,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     /// <summary>True if no further command may begin.</summary>
     public bool IsFull =>
         keys.UsedBytes + _replyBytes >= Command.MaxBytes
-        || (isTimed ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork);
+        || (hasTimeLimit ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork);
 
     private ICommandEngine Engine => context.Settings.Commands!;
 
@@ -47,7 +47,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             await thread.RunAsync(Run, keys.Clock);
         }
 
-        void Run() => evaluate(new PipelineEvaluator(keys, context, isTimed: true));
+        void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true));
     }
 
     /// <summary>
@@ -69,7 +69,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     }
 
     /// <summary>
-    /// Returns the results with the present versions of their keys. A fence can have fewer pipelines than results.
+    /// Returns the results with the present versions of their keys. A request with <see cref="Attempt.Fence"/> can have
+    /// fewer pipelines than the replayed results.
     /// </summary>
     public PipelineResult[] WithVersions(CommandRequest request, PipelineResult[] results) =>
         [.. request.Pipelines.Zip(results, WithVersions)];
@@ -104,13 +105,13 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         foreach (Command command in pipeline)
         {
             // A costly read must not hold up a batch. It ends its pipeline, so that no later write overtakes it.
-            if (keys.QueryTime is null)
+            if (keys.QueryTimeLimit is null)
             {
                 keys.MaxWork = command.IsQuery ? keys.Work + KeySpace.CheapWork : long.MaxValue;
             }
 
             keys.BeginCommand(maxValueBytes);
-            keys.ChangedKeys = command.Work == CommandWork.Script ? [] : null;
+            keys.ChangedKeys = command.Cost == CostClass.Script ? [] : null;
             CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
             if (result.Status == CommandStatus.TooCostly)
             {
@@ -121,7 +122,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             results.Add(
                 result with
                 {
-                    Time = isTimed ? keys.Clock.Read() : default,
+                    Time = hasTimeLimit ? keys.Clock.Read() : default,
                     OtherKeys = keys.ChangedKeys?.ToArray(),
                 }
             );

@@ -10,28 +10,29 @@ namespace Diststore.Core.Replication.Primary;
 /// Node scheduler only.
 /// </summary>
 /// <remarks>
-/// A cheap query whose entries are in memory is answered at once. The others pass a multilevel feedback queue. Each
-/// level has a thread and a time limit, and a query that exceeds the limit begins again at the next level. So a query
-/// waits only for queries of a similar cost. A client has one query under way, so the clients of a level take turns.
+/// A cheap query whose entries are in memory is answered at once. The others go through a multilevel feedback queue.
+/// Each level has a thread and a time limit, and a query that exceeds the limit begins again at the next level. So a
+/// query waits only for queries of a similar cost. A client has one query under way, so the clients of a level take
+/// turns.
 /// </remarks>
 internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 {
-    // The limits for the queries that wait at one level, and for the size of all long ones. Further queries are
+    // The limits for the queries that wait at one level, and for the bytes of all large ones. Further queries are
     // refused.
     private const int MaxWaiting = 2048;
-    private const int MaxLongBytes = 64 << 20;
+    private const int MaxLargeRequestBytes = 64 << 20;
 
     private static readonly QueryResult Busy = new(Pipelines: null, "too many slow reads are waiting; try again");
 
     // The first thread gets several queries at once, so that it need not wait for the node's scheduler between them.
     private readonly Level[] _levels =
     [
-        new(context, milliseconds: 5, atOnce: 16),
-        new(context, milliseconds: 250, atOnce: 1),
-        new(context, milliseconds: 2000, atOnce: 1),
+        new(context, milliseconds: 5, maxConcurrent: 16),
+        new(context, milliseconds: 250, maxConcurrent: 1),
+        new(context, milliseconds: 2000, maxConcurrent: 1),
     ];
 
-    private long _longBytes;
+    private long _largeRequestBytes;
 
     private TimeSpan MaxTime => 2.75 * context.Settings.ReplyTimeout;
 
@@ -49,7 +50,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
             Evaluation? evaluation = EvaluateInMemory(request, now) ?? await EvaluateInTimeAsync(request, now);
 
-            // After the end of the role, the store may have been in a sync.
+            // After the end of the role, a sync may have overwritten the store during the evaluation.
             if (primary.HasEnded)
             {
                 return null;
@@ -77,10 +78,10 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random)
         {
             Store = new MemoryReader(context.Store),
-            QueryTime = _levels[0].Time,
+            QueryTimeLimit = _levels[0].Time,
             MaxWork = KeySpace.CheapWork,
         };
-        var evaluator = new PipelineEvaluator(keys, context, isTimed: false);
+        var evaluator = new PipelineEvaluator(keys, context, hasTimeLimit: false);
         PipelineResult[] results = evaluator.Evaluate(request);
         bool isComplete = results.Sum(static pipeline => pipeline.Results.Length) == request.Commands.Count();
         return isComplete ? new Evaluation(keys, evaluator.WithVersions(request, results)) : null;
@@ -102,14 +103,14 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
     // Returns null if the query is refused.
     private async Task<Evaluation?> EvaluateOnThreadsAsync(CommandRequest request, DateTimeOffset? now)
     {
-        int longBytes = request.SizeBytes > Write.LongWriteBytes ? request.SizeBytes : 0;
-        if (longBytes > 0 && _longBytes >= MaxLongBytes)
+        int largeBytes = request.SizeBytes > Write.LargeWriteBytes ? request.SizeBytes : 0;
+        if (largeBytes > 0 && _largeRequestBytes >= MaxLargeRequestBytes)
         {
             return null;
         }
 
         long began = context.Timestamp;
-        _longBytes += longBytes;
+        _largeRequestBytes += largeBytes;
         try
         {
             foreach (Level level in _levels)
@@ -134,7 +135,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         }
         finally
         {
-            _longBytes -= longBytes;
+            _largeRequestBytes -= largeBytes;
         }
     }
 
@@ -143,7 +144,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         // Another thread must not use the node's random number generator.
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
         {
-            QueryTime = level.Time,
+            QueryTimeLimit = level.Time,
         };
         PipelineResult[] results = [];
         await PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
@@ -154,13 +155,13 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
     private sealed record Evaluation(KeySpace Keys, PipelineResult[] Results);
 
-    private sealed class Level(NodeContext context, int milliseconds, int atOnce)
+    private sealed class Level(NodeContext context, int milliseconds, int maxConcurrent)
     {
         public TimeSpan Time => TimeSpan.FromMilliseconds(milliseconds);
 
         public ICommandThread? Thread { get; } = context.Settings.NewQueryThread?.Invoke();
 
         public ConcurrencyLimiter Queue { get; } =
-            new(atOnce, MaxWaiting, 2 * context.Settings.ReplyTimeout, context.Time);
+            new(maxConcurrent, MaxWaiting, 2 * context.Settings.ReplyTimeout, context.Time);
     }
 }

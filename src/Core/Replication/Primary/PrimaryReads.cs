@@ -127,8 +127,8 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         return await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
     }
 
-    // Other requests need the age of the primary's data, which a read lease does not lower. That includes the list of
-    // the nodes with local-only entries.
+    // Other requests depend on the time since the last verification, which a read lease does not reset. So does the
+    // list of the nodes with local-only entries.
     private static bool MayUseReadLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
 
     private async Task<SnapshotReply> ReadSnapshotInRoundsAsync(MultiGetRequest query)
@@ -141,7 +141,7 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             }
 
             long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxValueBytes);
-            IReadOnlyList<Entry?> stored = await context.Store.ReadOneStateAsync(query.Keys, maxBytes);
+            IReadOnlyList<Entry?> stored = await context.Store.ReadOptimisticSnapshotAsync(query.Keys, maxBytes);
             if (primary.HasEnded)
             {
                 return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);

@@ -52,7 +52,7 @@ internal sealed class PrimaryVerifier
 
     /// <summary>
     /// Returns whether this node is ready, and was still the primary at some moment after this call. Asks the
-    /// synchronous replica only if the read lease has ended. Only reads may rest on the result.
+    /// synchronous replica only if the read lease has ended. Only reads may rely on the result.
     /// </summary>
     public async ValueTask<bool> VerifyForReadAsync()
     {

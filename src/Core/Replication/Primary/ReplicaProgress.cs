@@ -18,8 +18,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     private PeerLink? _link; // set while batches are sent
     private long _attempt; // number of the learner's current sync attempt
 
-    // The end of the log when the stream began. Once the learner has persisted this sequence, the registry is asked to
-    // add the learner to the in-sync set.
+    // The end of the log when the primary began to send its batches to the learner. Once the learner has persisted this
+    // sequence, the registry is asked to add the learner to the in-sync set.
     private long _admissionSequence;
 
     private string? _dropReason; // set while the secondary is being dropped
@@ -28,9 +28,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     public ReplicaState State { get; private set; }
 
     /// <summary>
-    /// The other master, if it must acknowledge every batch and every verification; otherwise <see langword="null"/>.
-    /// Its acknowledgement is required in three cases: it is in the in-sync set, the registry may have added it to that
-    /// set, or it is a learner to which new batches are streamed.
+    /// The other master, if it must acknowledge every batch, and confirm that this node is still the primary; otherwise
+    /// <see langword="null"/>. Its acknowledgement is required in three cases: it is in the in-sync set, the registry
+    /// may have added it to that set, or it is a learner to which new batches are streamed.
     /// </summary>
     public MasterId? SynchronousReplica =>
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
@@ -72,7 +72,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             roleManager.StartAgingData();
             _link = new PeerLink(context, view, other, primary.Log, this);
             TransitionTo(ReplicaState.InSync);
-            context.RunInBackground(AlignAsync(_link, view));
+            context.RunInBackground(ReconcileLogAsync(_link, view));
         }
     }
 
@@ -327,11 +327,11 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     // Called on a new view. Asks the secondary to drop the batches that are not in this primary's log, and starts the
     // link at the position where the secondary's log then ends.
-    private async Task AlignAsync(PeerLink link, MasterView view)
+    private async Task ReconcileLogAsync(PeerLink link, MasterView view)
     {
-        var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
+        var request = new ReconcileLogRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
         ReplicateReply? reply = await context.CallAsync(link.Peer.Name, transport =>
-            transport.Peer(link.Peer.Name).AlignAsync(request)
+            transport.Peer(link.Peer.Name).ReconcileLogAsync(request)
         );
         if (!IsCurrent(link))
         {

@@ -67,7 +67,8 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys)
             return new WriteEvaluation(WriteOutcome.Done, batch.LastPosition, wrote, results);
         }
 
-        // A single write needs Results only to return the sum of an addition. Otherwise outcome and version say all.
+        // A single write needs Results only to return the result of an increment. Otherwise outcome and version
+        // suffice.
         OperationResult result = results[0];
         return new WriteEvaluation(
             result.Outcome,

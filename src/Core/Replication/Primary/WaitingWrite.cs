@@ -47,7 +47,7 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     /// <summary>The keys that are read to evaluate the write.</summary>
     public List<string> Keys { get; } = KeysOf(request);
 
-    /// <summary>Notes that no process has subscribers, so that the sender need not wait for any.</summary>
+    /// <summary>Notes that no process has subscribers, so the sender need not wait for published messages.</summary>
     public void ClearPendingMessages()
     {
         foreach (ref PipelineResult pipeline in Evaluation!.Pipelines.AsSpan())

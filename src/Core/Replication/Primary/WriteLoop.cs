@@ -28,7 +28,7 @@ internal sealed class WriteLoop(
 )
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
-    // Short-lived records do not count: they have a limit of their own, NodeSettings.ShortIdempotencyMaxBytes.
+    // Short-lived records have a separate limit, NodeSettings.ShortIdempotencyMaxBytes.
     private const long MaxIdempotencyRecords = 1_000_000;
 
     // If the loop has spent this much time on evaluating writes without waiting for the disk, it pauses, so that the
@@ -50,7 +50,7 @@ internal sealed class WriteLoop(
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
     // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the
-    // time.
+    // time. A write counts as slow if its client's previous one took long.
     private bool _areSlowWritesPaused; // at the time when the current batch was taken
     private long _slowPauseBeganAt;
     private TimeSpan _slowPause;
@@ -223,7 +223,8 @@ internal sealed class WriteLoop(
         Wake();
     }
 
-    // Deletes dropped pages, and evicts keys. Neither waits in the queue, where fast writers would outrun it.
+    // Deletes the B+tree pages of deleted collections, and evicts keys. Neither waits in the queue, where fast writers
+    // would outrun it.
     private async Task MakeRoomAsync()
     {
         long beganAt = context.Timestamp;
@@ -250,9 +251,11 @@ internal sealed class WriteLoop(
         }
     }
 
-    // Dropped pages go first. Otherwise eviction would empty the evictable databases to make room for them.
+    // The pages of deleted collections are deleted first. Otherwise eviction would empty the evictable databases to
+    // make room for them.
     private async ValueTask<PrimaryRequest?> NextStepForRoomAsync() =>
-        await primary.Tasks.NextUrgentStepsAsync(primary.Eviction.NeedsRoom) ?? await primary.Eviction.NextStepAsync();
+        await primary.Tasks.NextPageDeletionsAsync(primary.Eviction.NeedsRoom)
+        ?? await primary.Eviction.NextStepAsync();
 
     // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
     // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
@@ -284,7 +287,7 @@ internal sealed class WriteLoop(
         }
         catch (StoreFailedException)
         {
-            RefuseUnordered(writes, WriteOutcome.NotPrimary, "the primary's store has failed");
+            RefuseBeforeAppend(writes, WriteOutcome.NotPrimary, "the primary's store has failed");
             throw;
         }
 
@@ -296,7 +299,7 @@ internal sealed class WriteLoop(
             // writes either. Otherwise NotPrimary makes the sender look for the current primary.
             bool hasTooFewInSync = primary.MayOrderWrites && !primary.CanAcknowledgeWrites;
             WriteOutcome outcome = hasTooFewInSync ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
-            RefuseUnordered(writes, outcome, primary.ReasonNotToAcknowledge);
+            RefuseBeforeAppend(writes, outcome, primary.ReasonNotToAcknowledge);
             return;
         }
 
@@ -356,8 +359,8 @@ internal sealed class WriteLoop(
         List<WaitingWrite> commands = fitting.FindAll(static write => write.Request is CommandRequest);
 
         // Another thread must not use the node's random number generator.
-        bool isHeavy = commands.Exists(write => BatchPlanner.IsHeavy(write, states));
-        Random random = isHeavy ? new Random(context.Random.Next()) : context.Random;
+        bool needsCommandThread = commands.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
+        Random random = needsCommandThread ? new Random(context.Random.Next()) : context.Random;
         var keys = new KeySpace(states, context.UtcNow, context.Time, random)
         {
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
@@ -371,7 +374,7 @@ internal sealed class WriteLoop(
             write.Evaluation = builder.Evaluate(write);
         }
 
-        if (isHeavy)
+        if (needsCommandThread)
         {
             await PipelineEvaluator.RunOnAsync(context.Settings.CommandThread, context, keys, evaluator =>
                 builder.Evaluate(commands, evaluator)
@@ -380,14 +383,14 @@ internal sealed class WriteLoop(
         }
         else
         {
-            builder.Evaluate(commands, new PipelineEvaluator(keys, context, isTimed: false));
+            builder.Evaluate(commands, new PipelineEvaluator(keys, context, hasTimeLimit: false));
             _evaluationTime += context.TimeSince(beganAt);
         }
 
         return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages], keys.ExpiredKeys.Count);
     }
 
-    // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts behind
+    // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts after
     // it count as slow too. Otherwise many new clients with endless scripts would all come before the other writes.
     private void ReturnToQueue(List<WaitingWrite> writes)
     {
@@ -414,7 +417,7 @@ internal sealed class WriteLoop(
     // A batch that began during a pause causes no further one. Otherwise steady load would starve the slow writes.
     private void PauseSlowWritesIfOthersWaited(List<WaitingWrite> writes, long beganAt)
     {
-        // A short batch, such as a step of a deferred task, must not end a longer pause.
+        // A quick batch, such as a step of a deferred task, must not end a longer pause.
         TimeSpan elapsed = context.TimeSince(beganAt);
         bool isLonger = elapsed > _slowPause - context.TimeSince(_slowPauseBeganAt);
         if (!_areSlowWritesPaused && isLonger && (writes.Count > 1 || _queue.HasQuickWrites))
@@ -516,7 +519,7 @@ internal sealed class WriteLoop(
         writes.ForEach(write => write.Refuse(outcome, primary.NewestView, reason));
 
     // Refuses writes that may have been evaluated, but whose batch never reaches the log.
-    private void RefuseUnordered(List<WaitingWrite> writes, WriteOutcome outcome, string? reason)
+    private void RefuseBeforeAppend(List<WaitingWrite> writes, WriteOutcome outcome, string? reason)
     {
         writes.ForEach(static write => write.Evaluation = null);
         Refuse(writes, outcome, reason);

@@ -3,15 +3,15 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Writes that wait to be ordered, in three queues: short writes, long ones, which have more than
-/// <see cref="Write.LongWriteBytes"/> bytes, and slow ones, which have a <see cref="WaitingWrite.ExpectedTime"/>. Node
+/// Writes that wait to be ordered, in three queues: small writes, large ones, which have more than
+/// <see cref="Write.LargeWriteBytes"/> bytes, and slow ones, which have a <see cref="WaitingWrite.ExpectedTime"/>. Node
 /// scheduler only.
 /// </summary>
 /// <remarks>
-/// A batch takes short writes first, then the long writes that still fit. If no long write fits, the next batch begins
-/// with a long write. So a short write waits for at most one long write, and long writes do not starve. One slow write
-/// comes last. Slow writes are served by self-clocked fair queueing (Golestani 1994): while a client with scripts of
-/// 200 ms gets one turn, a client with scripts of 10 ms gets twenty.
+/// A batch takes small writes first, then the large writes that still fit. If no large write fits, the next batch
+/// begins with a large write. So a small write waits for at most one large write, and large writes do not starve. One
+/// slow write comes last. Slow writes are served by self-clocked fair queueing (Golestani 1994): while a client with
+/// scripts of 200 ms runs one, a client with scripts of 10 ms runs twenty.
 /// </remarks>
 internal sealed class WriteQueue
 {
@@ -20,8 +20,8 @@ internal sealed class WriteQueue
     /// <summary>The maximum size of all waiting writes.</summary>
     public const long MaxBytes = 64L << 20;
 
-    /// <summary>The maximum size of the waiting long and slow writes. The rest is reserved for short ones.</summary>
-    public const long MaxLongBytes = MaxBytes / 4 * 3;
+    /// <summary>The maximum size of the waiting large and slow writes. The rest is reserved for small ones.</summary>
+    public const long MaxLargeBytes = MaxBytes / 4 * 3;
 
     /// <summary>The maximum size of one batch. Only a batch with a single write may be larger.</summary>
     public const int MaxBatchBytes = 1 << 20;
@@ -35,38 +35,38 @@ internal sealed class WriteQueue
     // not count against MaxWrites and MaxBytes.
     private readonly Queue<WaitingWrite> _putBack = new();
 
-    private readonly Queue<WaitingWrite> _shortWrites = new();
-    private readonly Queue<WaitingWrite> _longWrites = new();
+    private readonly Queue<WaitingWrite> _smallWrites = new();
+    private readonly Queue<WaitingWrite> _largeWrites = new();
     private readonly PriorityQueue<WaitingWrite, TimeSpan> _slowWrites = new(); // by their virtual time of completion
     private TimeSpan _virtualTime; // that of the last slow write that was taken
-    private long _shortBytes;
-    private long _longBytes;
-    private bool _nextBatchBeginsWithLong;
+    private long _smallBytes;
+    private long _largeBytes;
+    private bool _nextBatchBeginsWithLarge;
 
     public bool IsEmpty => !HasQuickWrites && _slowWrites.Count == 0;
 
     /// <summary>True if a write is waiting outside of the queue of slow writes.</summary>
-    public bool HasQuickWrites => _putBack.Count + _shortWrites.Count + _longWrites.Count > 0;
+    public bool HasQuickWrites => _putBack.Count + _smallWrites.Count + _largeWrites.Count > 0;
 
     /// <summary>Adds a write. Returns false if the queue is full.</summary>
     public bool TryAdd(WaitingWrite write)
     {
         if (
-            _shortWrites.Count + _longWrites.Count + _slowWrites.Count >= MaxWrites
-            || _shortBytes + _longBytes + write.SizeBytes > MaxBytes
+            _smallWrites.Count + _largeWrites.Count + _slowWrites.Count >= MaxWrites
+            || _smallBytes + _largeBytes + write.SizeBytes > MaxBytes
         )
         {
             return false;
         }
 
-        if (write.SizeBytes <= Write.LongWriteBytes && !write.IsSlow)
+        if (write.SizeBytes <= Write.LargeWriteBytes && !write.IsSlow)
         {
-            _shortWrites.Enqueue(write);
-            _shortBytes += write.SizeBytes;
+            _smallWrites.Enqueue(write);
+            _smallBytes += write.SizeBytes;
             return true;
         }
 
-        if (_longBytes + write.SizeBytes > MaxLongBytes)
+        if (_largeBytes + write.SizeBytes > MaxLargeBytes)
         {
             return false;
         }
@@ -77,10 +77,10 @@ internal sealed class WriteQueue
         }
         else
         {
-            _longWrites.Enqueue(write);
+            _largeWrites.Enqueue(write);
         }
 
-        _longBytes += write.SizeBytes;
+        _largeBytes += write.SizeBytes;
         return true;
     }
 
@@ -97,19 +97,19 @@ internal sealed class WriteQueue
         }
 
         var size = new BatchSize();
-        int longWritesTaken = 0;
-        if (_nextBatchBeginsWithLong || _shortWrites.Count == 0)
+        int largeWritesTaken = 0;
+        if (_nextBatchBeginsWithLarge || _smallWrites.Count == 0)
         {
-            longWritesTaken += MoveToBatch(_longWrites, ref _longBytes, batch, ref size, maxWrites: 1);
+            largeWritesTaken += MoveToBatch(_largeWrites, ref _largeBytes, batch, ref size, maxWrites: 1);
         }
 
-        MoveToBatch(_shortWrites, ref _shortBytes, batch, ref size);
-        longWritesTaken += MoveToBatch(_longWrites, ref _longBytes, batch, ref size);
-        _nextBatchBeginsWithLong = longWritesTaken == 0 && _longWrites.Count > 0;
+        MoveToBatch(_smallWrites, ref _smallBytes, batch, ref size);
+        largeWritesTaken += MoveToBatch(_largeWrites, ref _largeBytes, batch, ref size);
+        _nextBatchBeginsWithLarge = largeWritesTaken == 0 && _largeWrites.Count > 0;
         if (takesSlowWrite && _slowWrites.TryDequeue(out WaitingWrite? slow, out TimeSpan completion))
         {
             batch.Add(slow);
-            _longBytes -= slow.SizeBytes;
+            _largeBytes -= slow.SizeBytes;
             _virtualTime = completion;
         }
 
@@ -118,18 +118,18 @@ internal sealed class WriteQueue
 
     /// <summary>Returns the keys that the next batch will probably read.</summary>
     public string[] PeekKeys() =>
-        [.. _putBack.Concat(_shortWrites).SelectMany(static write => write.Keys).Take(MaxBatchKeys)];
+        [.. _putBack.Concat(_smallWrites).SelectMany(static write => write.Keys).Take(MaxBatchKeys)];
 
     public IReadOnlyList<WaitingWrite> TakeAll()
     {
         IEnumerable<WaitingWrite> slow = _slowWrites.UnorderedItems.Select(static item => item.Element);
-        WaitingWrite[] all = [.. _putBack, .. _shortWrites, .. _longWrites, .. slow];
+        WaitingWrite[] all = [.. _putBack, .. _smallWrites, .. _largeWrites, .. slow];
         _slowWrites.Clear();
         _putBack.Clear();
-        _shortWrites.Clear();
-        _longWrites.Clear();
-        _shortBytes = 0;
-        _longBytes = 0;
+        _smallWrites.Clear();
+        _largeWrites.Clear();
+        _smallBytes = 0;
+        _largeBytes = 0;
         return all;
     }
 

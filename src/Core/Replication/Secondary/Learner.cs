@@ -8,9 +8,9 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Syncs this node as the learner of one view. The learner pulls pages from the primary until it is fully synced, and
-/// then the primary streams new batches to the learner. The next view adds the learner to the in-sync set, or replaces
-/// the learner. Node scheduler only.
+/// Syncs this node as the learner of one view. The learner pulls pages of entries from the primary until it has caught
+/// up, and then the primary streams new batches to the learner. The next view adds the learner to the in-sync set, or
+/// replaces the learner. Node scheduler only.
 /// </summary>
 internal sealed class Learner(NodeContext context, RoleManager roleManager, MasterView view)
 {
@@ -27,18 +27,18 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
     private long _pagesFetched;
     private long _changesThrough; // the sequence through which changes were pulled
-    private bool _wasFullySynced;
+    private bool _hasCaughtUp;
     private bool _isFullSync;
 
     /// <summary>The progress under this view, across all attempts.</summary>
-    public LearnerReport Report => new(_pagesFetched, _wasFullySynced, _isFullSync, IsStreaming);
+    public LearnerReport Report => new(_pagesFetched, _hasCaughtUp, _isFullSync, IsStreaming);
 
     /// <summary>
     /// The progress as it is shown to operators. Thread-safe, but the numbers are not read atomically.
     /// </summary>
-    public SyncProgress Progress => new(_isFullSync, EntriesReceived, _changesThrough, Age, _wasFullySynced);
+    public SyncProgress Progress => new(_isFullSync, EntriesReceived, _changesThrough, Age, _hasCaughtUp);
 
-    /// <summary>True if the learner is fully synced and accepts new batches.</summary>
+    /// <summary>True if the learner has caught up and accepts new batches.</summary>
     public bool IsStreaming { get; private set; }
 
     /// <summary>The time since the first attempt under this view.</summary>
@@ -48,13 +48,13 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     public long EntriesReceived { get; private set; }
 
     // True while this learner should go on: its view is still the newest, and the node is not stopping.
-    private bool IsWanted =>
+    private bool ShouldContinue =>
         roleManager.Learner == this && roleManager.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
 
     /// <summary>Runs until a newer view is known.</summary>
     public async Task RunAsync()
     {
-        while (IsWanted)
+        while (ShouldContinue)
         {
             if (await SyncAsync() is { } applied)
             {
@@ -62,7 +62,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 IsStreaming = false;
             }
 
-            if (IsWanted)
+            if (ShouldContinue)
             {
                 await context.Delay(RetryPause);
             }
@@ -99,7 +99,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Events.Syncing(view.Primary.Name, reply.Kind);
         }
 
-        if (!IsWanted || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.Timeline))
+        if (!ShouldContinue || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.Timeline))
         {
             return null;
         }
@@ -123,7 +123,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private async Task<long?> PullPagesAsync()
     {
         Task<SyncPageReply?> request = RequestPageAsync(context.State.Cursor);
-        while (IsWanted)
+        while (ShouldContinue)
         {
             SyncPageReply? reply = await request;
             if (reply?.Page is not { } page)
@@ -162,7 +162,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private async Task<bool> WritePageAsync(string? after, KeyPage page)
     {
         PageOutcome outcome = PageOutcome.Partial;
-        while (IsWanted && outcome == PageOutcome.Partial)
+        while (ShouldContinue && outcome == PageOutcome.Partial)
         {
             outcome = await context.Store.WritePageAsync(view.Epoch, after, page);
             await Task.Yield();
@@ -177,7 +177,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     {
         _changesThrough = since;
         Task<SyncChangesReply?> request = RequestChangesAsync(since);
-        while (IsWanted)
+        while (ShouldContinue)
         {
             SyncChangesReply? reply = await request;
             if (reply is null)
@@ -207,7 +207,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 request = RequestChangesAsync(page.Through);
             }
 
-            if (!IsWanted || !await context.Store.WriteChangesAsync(view.Epoch, page))
+            if (!ShouldContinue || !await context.Store.WriteChangesAsync(view.Epoch, page))
             {
                 return false;
             }
@@ -218,7 +218,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Instruments.Synced(SyncKind.Changes, page.Entries.Length);
             if (page.IsComplete)
             {
-                _wasFullySynced = true;
+                _hasCaughtUp = true;
                 return true;
             }
 
@@ -246,10 +246,10 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         context.Log.Synced(view.Primary, applied);
         roleManager.Scrubber.RequestPass(); // no scrub has checked the synced data yet
         _syncStarts.OnSuccess();
-        while (IsWanted)
+        while (ShouldContinue)
         {
             await context.Delay(context.Settings.ReplyTimeout);
-            if (!IsWanted)
+            if (!ShouldContinue)
             {
                 return;
             }

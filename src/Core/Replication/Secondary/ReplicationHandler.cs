@@ -45,15 +45,15 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     /// <summary>
     /// Drops pending batches that are not in the primary's log, and returns the end of this node's log.
     /// </summary>
-    public async Task<ReplicateReply> AlignAsync(AlignRequest request)
+    public async Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request)
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || roleManager.Role != NodeRole.Secondary)
         {
             return Refusal();
         }
 
-        bool isAligned = await context.Store.AlignAsync(request.View.Epoch, request.Epochs, request.End);
-        return isAligned ? new ReplicateReply(context.State.Last) : Refusal();
+        bool isEpochCurrent = await context.Store.ReconcileLogAsync(request.View.Epoch, request.Epochs, request.End);
+        return isEpochCurrent ? new ReplicateReply(context.State.Last) : Refusal();
     }
 
     /// <summary>

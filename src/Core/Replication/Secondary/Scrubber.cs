@@ -14,7 +14,7 @@ namespace Diststore.Core.Replication.Secondary;
 /// </summary>
 internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 {
-    // The fraction of one core's time that a pass uses. Ten million short entries then take about 15 minutes.
+    // The fraction of one core's time that a pass uses. Ten million small entries then take about 15 minutes.
     private const double CpuShare = 0.01;
 
     // The minimum pause between two steps. Steps in a small store are so short that they would wake the process often.

@@ -58,7 +58,10 @@ internal sealed class ListRoutes(IDiststore diststore)
 
         // A listing is either normal or strong. If the request asks for any consistency but the default, such as a
         // maximum age, the listing is strong, because a strong listing meets every requirement of freshness.
-        return ListAsync(context, new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsAnyAge, fields));
+        return ListAsync(
+            context,
+            new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsDefaultConsistency, fields)
+        );
     }
 
     private static bool TryGetFields(

@@ -65,7 +65,7 @@ internal sealed class NodeHeaders
     {
         NodeHeaders values = Of(read.Node);
         headers[KnownHeaders.NodeName] = values._name;
-        int statusIndex = ((int)read.Forwarding * 2) + (read.IsStored ? 1 : 0);
+        int statusIndex = ((int)read.ForwardReason * 2) + (read.IsStored ? 1 : 0);
         headers[CacheStatusName] = values._cacheStatus[statusIndex];
 
         // TimeSpan.MaxValue stands for an unknown age.

@@ -35,7 +35,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     /// </summary>
     public void CountForwarded(HttpContext context, in ReadResult result, int keyCount = 1)
     {
-        if (result.Forwarding != Forwarding.None || result.Node != options.Name)
+        if (result.ForwardReason != ForwardReason.None || result.Node != options.Name)
         {
             context.Features.Get<TrackedConnection>()?.Stats.AddForwarded(keyCount);
         }
@@ -144,7 +144,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
                 ProblemType.NoSuchKey,
                 result.Detail ?? "there is no such key",
                 Node: result.Node,
-                Read: result.Forwarding == Forwarding.None ? null : result,
+                Read: result.ForwardReason == ForwardReason.None ? null : result,
                 CacheControl: _cacheControl
             ),
             ReadOutcome.NotCached => new ApiProblem(

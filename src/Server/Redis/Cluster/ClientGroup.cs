@@ -15,7 +15,8 @@ internal sealed class ClientGroup
     public LastFailure LastFailure { get; } = new();
 
     /// <summary>
-    /// The latest names for which the connections have asked Sentinel. Most clients ignore the events for other names.
+    /// The latest master names for which the connections have asked Sentinel. Most clients ignore the events for other
+    /// names.
     /// </summary>
     public string[] MasterNames => _masterNames;
 
@@ -32,7 +33,7 @@ internal sealed class ClientGroup
     }
 }
 
-/// <summary>The time of the latest of some failures. Thread-safe.</summary>
+/// <summary>The time of the latest recorded failure. Thread-safe.</summary>
 internal sealed class LastFailure
 {
     private const long Never = long.MinValue;

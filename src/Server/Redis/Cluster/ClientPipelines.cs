@@ -4,7 +4,9 @@ using Diststore.Redis.Resp;
 
 namespace Diststore.Server.Redis.Cluster;
 
-/// <summary>Sends the pipelines of one client, and remembers what each means for the next. Not thread-safe.</summary>
+/// <summary>
+/// Sends the pipelines of one client, and remembers their cost and any write in doubt. Not thread-safe.
+/// </summary>
 /// <param name="sender">Sends the pipelines of all clients.</param>
 /// <param name="clientGone">Cancelled when the client has gone.</param>
 /// <param name="onSlow">Called with each command that was slow at the primary.</param>
@@ -33,8 +35,8 @@ internal sealed class ClientPipelines(
         {
             outcome = await sender.QueryAsync(pipeline, _queryCost);
 
-            // A query that has failed was probably slow. But if it failed among the slow ones, the next query gets a
-            // new chance. Otherwise a client with quick queries could stay there for good.
+            // A query that has failed was probably slow. But if it already had the highest expected cost, the cost is
+            // reset. Otherwise a client with quick queries could count as slow forever.
             TimeSpan costOfFailure = _queryCost == KeySpace.MaxTime ? TimeSpan.Zero : KeySpace.MaxTime;
             _queryCost = ReportCost(pipeline, outcome) ?? costOfFailure;
         }

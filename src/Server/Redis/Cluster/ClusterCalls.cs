@@ -86,20 +86,20 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
     }
 
     /// <summary>Publishes or fetches messages. It waits like <see cref="WithinMaxWaitAsync"/>.</summary>
-    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
+    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request, long? began = null) =>
         WithinMaxWaitAsync(
-            ((IMessageBus)store).ExchangeAsync(request),
+            ((IMessageBus)store).CallBrokerAsync(request),
             new MessageReply(MessageOutcome.Unknown),
             began
         );
 
     /// <summary>
-    /// Returns the result of a call, or <paramref name="late"/> if <see cref="MaxWait"/> has passed since the timestamp
-    /// <paramref name="began"/>, or else since now. A caller can choose another <paramref name="maxWait"/>.
+    /// Returns the result of a call, or <paramref name="onTimeout"/> if <see cref="MaxWait"/> has passed since the
+    /// timestamp <paramref name="began"/>, or else since now. A caller can choose another <paramref name="maxWait"/>.
     /// </summary>
     public async ValueTask<T> WithinMaxWaitAsync<T>(
         ValueTask<T> call,
-        T late,
+        T onTimeout,
         long? began = null,
         TimeSpan? maxWait = null
     )
@@ -113,7 +113,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         await result.WaitAsync(TimeLeft(began ?? time.GetTimestamp(), maxWait ?? MaxWait), time).IgnoreFailure();
         if (!result.IsCompleted)
         {
-            return late;
+            return onTimeout;
         }
 
         return await result;

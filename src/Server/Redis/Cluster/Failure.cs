@@ -2,7 +2,7 @@ using Diststore.Redis.Resp;
 
 namespace Diststore.Server.Redis.Cluster;
 
-/// <summary>The failure of a command. As for clients, its code says what has happened.</summary>
+/// <summary>The failure of a command. This process classifies it by its error code, as clients do.</summary>
 /// <param name="Text">The text of the error reply, which begins with the code.</param>
 internal sealed record Failure(string Text)
 {
@@ -23,7 +23,7 @@ internal sealed record Failure(string Text)
     public bool IsUnknown => Code == "UNKNOWN";
 
     /// <summary>True if the cause is the cluster, and not the command.</summary>
-    public bool IsOfCluster => IsNothingDone || IsUnknown;
+    public bool IsClusterFailure => IsNothingDone || IsUnknown;
 
     /// <summary>True if the client's access token does not allow the command.</summary>
     public bool IsDenied => Code is "NOPERM" or "NOAUTH" or "WRONGPASS";

@@ -4,7 +4,7 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
-/// Puts the short pipelines that arrive while a request is under way into the next one. They then share a call, an
+/// Puts the small pipelines that arrive while a request is under way into the next one. They then share a call, an
 /// idempotency record and their timers. Thread-safe.
 /// </summary>
 /// <param name="time">The clock.</param>
@@ -12,9 +12,9 @@ namespace Diststore.Server.Redis.Cluster;
 internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest, Task<RequestOutcome>> send)
 {
     /// <summary>
-    /// The limit for the pipelines of a request, in bytes. It must count as a short write at the primary.
+    /// The limit for the pipelines of a request, in bytes. It must count as a small write at the primary.
     /// </summary>
-    public const int MaxBytes = Write.LongWriteBytes - 1024;
+    public const int MaxBytes = Write.LargeWriteBytes - 1024;
 
     /// <summary>
     /// The longest time for which a request collects pipelines. Otherwise one request to a node that hangs would hold
@@ -30,7 +30,7 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest
     private Task _lastSent = Task.CompletedTask; // guarded by _lock
 
     /// <summary>
-    /// Sends a pipeline. Returns null if it needs a request of its own, because it is too long or too old.
+    /// Sends a pipeline. Returns null if it needs a request of its own, because it is too large or too old.
     /// </summary>
     public async ValueTask<PipelineOutcome?> TrySendAsync(Command[] pipeline, long began, CancellationToken clientGone)
     {
@@ -39,10 +39,10 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest
         {
             RequestOutcome outcome = await JoinAsync(pipeline, bytes, began, out int index, clientGone);
 
-            // A pipeline that the primary has not reached joins the next request. But a script may be the reason for a
-            // fence, because it has crashed a primary.
+            // A pipeline that the primary has not evaluated joins the next request. But a fenced script is not sent
+            // again, because it may have crashed a primary.
             bool isFencedScript =
-                outcome.Results is [] && Array.Exists(pipeline, static command => command.Work == CommandWork.Script);
+                outcome.Results is [] && Array.Exists(pipeline, static command => command.Cost == CostClass.Script);
             if (
                 outcome.Results is null
                 || outcome.Results.ElementAtOrDefault(index)?.Results.Length > 0

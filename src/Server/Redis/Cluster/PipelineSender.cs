@@ -87,8 +87,8 @@ internal sealed class PipelineSender
         {
             var drain = new MessageRequest(MessageRequestKind.Drain);
             await _cluster.WithinMaxWaitAsync(
-                ((IMessageBus)_cluster.Store).ExchangeAsync(drain),
-                late: new(MessageOutcome.Unknown),
+                ((IMessageBus)_cluster.Store).CallBrokerAsync(drain),
+                onTimeout: new(MessageOutcome.Unknown),
                 began
             );
         }
@@ -97,13 +97,13 @@ internal sealed class PipelineSender
     }
 
     /// <summary>
-    /// Sends a pipeline of queries. Only reads of headers are coalesced, because any other query can be slow.
+    /// Sends a pipeline of queries. Only reads of entry headers are coalesced, because any other query can be slow.
     /// </summary>
     public async Task<PipelineOutcome> QueryAsync(Command[] pipeline, TimeSpan expectedCost)
     {
         long began = Time.GetTimestamp();
         bool mayCoalesce = Array.TrueForAll(pipeline, static command =>
-            command is { Work: CommandWork.Light, ValueKeys: [] }
+            command is { Cost: CostClass.Light, ValueKeys: [] }
         );
         if (mayCoalesce && await _queries.TrySendAsync(pipeline, began, CancellationToken.None) is { } coalesced)
         {
@@ -132,7 +132,7 @@ internal sealed class PipelineSender
         var request = new CommandRequest(pipelines, IdempotencyToken: null, _maxValueBytes, expectedCost);
         QueryResult result = await _cluster.WithinMaxWaitAsync(
             _cluster.Store.QueryAsync(request),
-            late: new QueryResult(Pipelines: null, ClusterCalls.NoAnswer),
+            onTimeout: new QueryResult(Pipelines: null, ClusterCalls.NoAnswer),
             began
         );
 
@@ -188,7 +188,7 @@ internal sealed class PipelineSender
         {
             WriteResult result = await _cluster.WithinMaxWaitAsync(
                 _cluster.Store.WriteAsync(request, stopAttempts.Token),
-                late: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer),
+                onTimeout: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer),
                 began
             );
             _recentPosition.Update(result);

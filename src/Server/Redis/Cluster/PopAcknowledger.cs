@@ -33,7 +33,7 @@ internal sealed class PopAcknowledger
         _sending = new SingleFlight<bool>(SendWaitingAsync);
     }
 
-    /// <summary>Returns the id of a new attempt.</summary>
+    /// <summary>Returns the id of a new attempt of a blocking command.</summary>
     public string NewId(int database) =>
         $"{UnackedPops.IdPrefixOf(database)}{_processId:N}.{Interlocked.Increment(ref _lastAttempt):x}";
 
@@ -41,23 +41,23 @@ internal sealed class PopAcknowledger
     /// Acknowledges a pop if its client takes over the elements, and otherwise requeues it. Until that is known, keeps
     /// the primary from requeueing it.
     /// </summary>
-    public async Task AckOrRequeueAsync(string id, Task<bool> isTakenOver)
+    public async Task AckOrRequeueAsync(string id, Task<bool> isDelivered)
     {
-        await isTakenOver.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
-        while (!isTakenOver.IsCompleted)
+        await isDelivered.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
+        while (!isDelivered.IsCompleted)
         {
-            // An extension rewrites the elements, so it must not delay the acks of other clients.
-            Task extending = _sender.WriteAsync([new ExtendPop(id)], expectedCost: ExtensionCost);
-            await isTakenOver.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
+            // Extending the deadline rewrites the elements, so it must not delay the acks of other clients.
+            Task extending = _sender.WriteAsync([new ExtendAckDeadline(id)], expectedCost: ExtensionCost);
+            await isDelivered.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
             await extending;
         }
 
-        _waiting.Enqueue(await isTakenOver ? new AckPop(id) : UnackedPops.RequeueNow(id));
+        _waiting.Enqueue(await isDelivered ? new AckPop(id) : UnackedPops.RequeueNow(id));
         await _sending.NextAsync();
     }
 
-    // A pipeline that fails is not repeated, so its elements return. The client's next command has probably failed too,
-    // and some frameworks then drop their job.
+    // A pipeline that fails is not repeated, so the primary requeues its elements. The client's next command has
+    // probably failed too, and some frameworks then drop their job.
     private async Task<bool> SendWaitingAsync()
     {
         await Task.Delay(CollectTime, _cluster.Time);

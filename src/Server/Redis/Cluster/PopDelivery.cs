@@ -10,7 +10,7 @@ internal enum NextStep
     ClosedByServer,
 }
 
-/// <summary>All that a process knows about the reply of a blocking pop. The times are ages.</summary>
+/// <summary>All that a process knows about the reply of a blocking pop.</summary>
 /// <param name="HasArrived">True if the client's machine has acknowledged the reply.</param>
 /// <param name="Next">The connection's next step.</param>
 /// <param name="WasPaused">
@@ -38,7 +38,7 @@ internal readonly record struct PopDelivery(
     public static readonly TimeSpan HoldTime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Returns whether the elements must return: the reply may not have reached the client's machine, or something
+    /// Returns whether the elements must be requeued: the reply may not have reached the client's machine, or something
     /// failed before the client took them over. In doubt, a duplicate is better than a loss.
     /// </summary>
     public bool MustRequeue() =>

@@ -6,17 +6,17 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
-/// Confirms long replies to the primary, which then removes them from their idempotency records. Otherwise pops of
-/// large elements would fill the records, and the primary would refuse all writes. Thread-safe.
+/// Confirms the receipt of large replies to the primary, which then removes them from their idempotency records.
+/// Otherwise pops of large elements would fill the records, and the primary would refuse all writes. Thread-safe.
 /// </summary>
 internal sealed class ReplyConfirmer
 {
-    private const int MaxShortBytes = 1 << 10; // for the replies of one request that its record must keep
+    private const int MaxUnconfirmedBytes = 1 << 10; // for the replies of one request that its record must keep
 
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(100);
 
     // The queue needs no limit, because each key follows a write, and one confirmation takes thousands of keys.
-    private readonly ConcurrentQueue<string> _waiting = new();
+    private readonly ConcurrentQueue<string> _recordKeys = new();
     private readonly SingleFlight<WriteResult> _sending;
 
     public ReplyConfirmer(ClusterCalls cluster) => _sending = new(() => SendWaitingAsync(cluster));
@@ -27,20 +27,20 @@ internal sealed class ReplyConfirmer
         int bytes = pipelines.Sum(static pipeline =>
             pipeline.Results.Sum(static result => result.MustKeep ? result.Reply!.Length : 0)
         );
-        if (bytes > MaxShortBytes)
+        if (bytes > MaxUnconfirmedBytes)
         {
-            _waiting.Enqueue(token.Key);
+            _recordKeys.Enqueue(token.Key);
             _ = _sending.NextAsync();
         }
     }
 
-    // A confirmation has no idempotency token, so it passes while the records are full. If it fails, the records expire
-    // as usual.
+    // A confirmation has no idempotency token, so it is accepted while the records are full. If it fails, the records
+    // expire as usual.
     private async Task<WriteResult> SendWaitingAsync(ClusterCalls cluster)
     {
         await Task.Delay(CollectTime, cluster.Time);
         List<string> keys = [];
-        while (keys.Count < Command.MaxKeys && _waiting.TryDequeue(out string? key))
+        while (keys.Count < Command.MaxKeys && _recordKeys.TryDequeue(out string? key))
         {
             keys.Add(key);
         }

@@ -4,8 +4,8 @@ namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>The outcome of a request.</summary>
 /// <param name="Results">
-/// The results of the first pipelines; null after a failure. Empty if the request is fenced: no attempt has had an
-/// effect, and none will.
+/// The results of the pipelines that were evaluated; null after a failure. Empty if the request is fenced: no attempt
+/// has had an effect, and none will.
 /// </param>
 /// <param name="Failure">The failure, or null.</param>
 /// <param name="InDoubt">The idempotency token of a request that may still take effect.</param>

@@ -66,7 +66,7 @@ internal sealed class Waiters(TimeProvider time)
     /// <summary>The approximate memory for each key of a waiter.</summary>
     public const int KeyBytes = 160;
 
-    // A worker soon blocks again after its job. A new poll would cost each key a further attempt.
+    // A worker soon blocks again after its job. Restarting the invalidation poll would wake the waiters of every key.
     private static readonly TimeSpan PollLinger = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromSeconds(1);
 

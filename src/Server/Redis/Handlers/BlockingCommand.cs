@@ -46,11 +46,11 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         if (_popId is not null)
         {
             // A client that wants no reply has asked to discard the elements.
-            Task<bool> isTakenOver =
+            Task<bool> isDelivered =
                 _result is null || isSilent
                     ? Task.FromResult(_result is not null)
                     : session.Client.ConfirmRepliesAsync();
-            session.LastPop = Services.Pops.AckOrRequeueAsync(_popId, isTakenOver);
+            session.LastPopAck = Services.Pops.AckOrRequeueAsync(_popId, isDelivered);
         }
 
         if (_result is { } result)
@@ -114,7 +114,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             return command;
         }
 
-        // The record of a repeated request omits a reply only if the command has taken nothing.
+        // The idempotency record of a repeated request omits a reply only if the command has taken nothing.
         CommandResult result = outcome.Result.Results[0];
         if (result.Reply is not { } reply)
         {
@@ -159,7 +159,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         Services.Tracker.PollForWaiters();
         Task wakeUp = _failure is null ? waiter.WakeUp : Task.Delay(ClusterCalls.RetryPause, Time);
         _isConnected = await session.Client.WaitAsync(wakeUp) && !session.Peer.Gone.IsCancellationRequested;
-        session.ReceivedAt = Time.GetTimestamp(); // the wait is no latency
+        session.ReceivedAt = Time.GetTimestamp(); // the wait does not count as latency
         _failure ??= waiter.Failure;
         return _isConnected && !waiter.HasEnded;
     }

@@ -45,13 +45,13 @@ internal static class ClientCommands
             + $"age={SecondsSince(session.ConnectedAt)} idle={SecondsSince(session.ReceivedAt)} "
             + $"flags={FlagOf(session)} "
             + $"db={settings.Database} sub={Count(SubscriptionKind.Channel)} psub={Count(SubscriptionKind.Pattern)} "
-            + $"ssub={Count(SubscriptionKind.ShardChannel)} multi={session.Multi?.Parts?.Count ?? -1} "
+            + $"ssub={Count(SubscriptionKind.ShardChannel)} multi={session.Multi?.QueuedCommands?.Count ?? -1} "
             + $"qbuf={session.WaitingBytes} qbuf-free=0 argv-mem=0 obl=0 oll=0 omem={session.Replies.Length} "
             + $"tot-mem={session.HeldBytes} cmd={session.LastCommand?.Name ?? "NULL"} user={session.User.Name} "
             + $"resp={session.Replies.Protocol} lib-name={settings.LibraryName} lib-ver={settings.LibraryVersion}\n";
 
         int Count(SubscriptionKind kind) =>
-            session.Mailbox is { } mailbox ? session.Services.Messages.CountNames(mailbox, kind) : 0;
+            session.Mailbox is { } mailbox ? session.Services.MessageRouter.CountNames(mailbox, kind) : 0;
 
         long SecondsSince(long timestamp) => (long)session.Services.Cluster.Time.GetElapsedTime(timestamp).TotalSeconds;
     }
@@ -101,11 +101,11 @@ internal static class ClientCommands
             filters[filter] = pair[1];
         }
 
-        bool includesOwn = filters.Remove("SKIPME", out string? skips) && Ascii.EqualsIgnoreCase(skips, "no");
+        bool includesCaller = filters.Remove("SKIPME", out string? skipMe) && Ascii.EqualsIgnoreCase(skipMe, "no");
         Session[] killed =
         [
             .. session.Services.Sessions.Values.Where(other =>
-                (includesOwn || other != session) && filters.All(filter => Matches(other, filter.Key, filter.Value))
+                (includesCaller || other != session) && filters.All(filter => Matches(other, filter.Key, filter.Value))
             ),
         ];
         foreach (Session other in killed)

@@ -6,7 +6,7 @@ using static Diststore.Server.Redis.Sessions.SessionFlags;
 
 namespace Diststore.Server.Redis.Handlers;
 
-/// <summary>The commands that set or show the state of their own connection.</summary>
+/// <summary>The commands that set or show the state of the calling connection.</summary>
 internal static class ConnectionCommands
 {
     private const SessionFlags Anytime = NoAuth | WhileSubscribed | ControlsMulti;

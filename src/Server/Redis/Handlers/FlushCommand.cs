@@ -83,7 +83,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
     private bool Includes(string storedKey) =>
         database != 0 || Databases.FromStored(database: 0, storedKey) is not null;
 
-    // The unacked pops go first. Otherwise one could bring a key back behind the listing. An earlier write with an
+    // The unacked pops go first. Otherwise one could recreate a key that the listing misses. An earlier write with an
     // unknown outcome could do that too, but PipelineSender fences it before these pipelines.
     private async Task DeletePopsAsync()
     {
@@ -92,7 +92,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
         do
         {
             PipelineResult step = await session.Pipelines.SendAloneAsync(
-                new FlushPops(idPrefix, session.User.Prefix, after)
+                new DiscardUnackedPops(idPrefix, session.User.Prefix, after)
             );
             after = Encoding.UTF8.GetString(step.Results[0].Reply!);
         } while (after.Length > 0 && !IsAbandoned);
@@ -129,7 +129,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
 
             if (error is null)
             {
-                query = query with { After = Databases.SkipOthers(database, page.Next) };
+                query = query with { After = Databases.SkipOtherDatabases(database, page.Next) };
                 lastProgressAt = Cluster.Time.GetTimestamp();
                 await session.Services.YieldAsync();
             }

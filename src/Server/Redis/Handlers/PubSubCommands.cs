@@ -10,12 +10,12 @@ using static Diststore.Server.Redis.Sessions.SessionFlags;
 namespace Diststore.Server.Redis.Handlers;
 
 /// <summary>The commands that change or describe one kind of subscriptions.</summary>
-/// <param name="letter">The letter in front of their names.</param>
+/// <param name="letter">The letter in front of the command names: "p", "s" or none.</param>
 /// <param name="kind">The kind.</param>
 internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
 {
-    private const SessionFlags Changes = Setup | WhileSubscribed | NoMulti;
-    private const SessionFlags Describes = SessionFlags.Barrier | NoMulti;
+    private const SessionFlags SubscribeFlags = Setup | WhileSubscribed | NoMulti;
+    private const SessionFlags IntrospectionFlags = SessionFlags.Barrier | NoMulti;
     private const int MaxCountedChannels = 64;
 
     private static readonly PubSubCommands Plain = new("", SubscriptionKind.Channel);
@@ -24,18 +24,18 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
 
     public static readonly SessionCommandSpec[] Specs =
     [
-        new("subscribe", -2, Changes, Plain.SubscribeAsync),
-        new("psubscribe", -2, Changes, Patterns.SubscribeAsync),
-        new("ssubscribe", -2, Changes, Sharded.SubscribeAsync),
-        new("unsubscribe", -1, Plain.Unsubscribe, Changes),
-        new("punsubscribe", -1, Patterns.Unsubscribe, Changes),
-        new("sunsubscribe", -1, Sharded.Unsubscribe, Changes),
-        new("pubsub|numsub", -2, Describes, Plain.CountAsync),
-        new("pubsub|shardnumsub", -2, Describes, Sharded.CountAsync),
-        new("pubsub|channels", -2, Describes, Plain.ListAsync),
-        new("pubsub|shardchannels", -2, Describes, Sharded.ListAsync),
+        new("subscribe", -2, SubscribeFlags, Plain.SubscribeAsync),
+        new("psubscribe", -2, SubscribeFlags, Patterns.SubscribeAsync),
+        new("ssubscribe", -2, SubscribeFlags, Sharded.SubscribeAsync),
+        new("unsubscribe", -1, Plain.Unsubscribe, SubscribeFlags),
+        new("punsubscribe", -1, Patterns.Unsubscribe, SubscribeFlags),
+        new("sunsubscribe", -1, Sharded.Unsubscribe, SubscribeFlags),
+        new("pubsub|numsub", -2, IntrospectionFlags, Plain.CountAsync),
+        new("pubsub|shardnumsub", -2, IntrospectionFlags, Sharded.CountAsync),
+        new("pubsub|channels", -2, IntrospectionFlags, Plain.ListAsync),
+        new("pubsub|shardchannels", -2, IntrospectionFlags, Sharded.ListAsync),
         new("pubsub|numpat", 2, static (session, _, reply) =>
-            reply.Integer(session.Services.Messages.SubscribedNames(SubscriptionKind.Pattern).Length)
+            reply.Integer(session.Services.MessageRouter.SubscribedNames(SubscriptionKind.Pattern).Length)
         ),
     ];
 
@@ -45,7 +45,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     {
         Check(session, arguments[1..], Command.MaxKeys);
         CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
-        Failure? failure = await session.Services.Messages.SubscribeAsync(
+        Failure? failure = await session.Services.MessageRouter.SubscribeAsync(
             session.OpenMailbox(),
             NamesIn(arguments),
             kind,
@@ -58,7 +58,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     private void Unsubscribe(Session session, byte[][] arguments, RespWriter reply)
     {
         Mailbox mailbox = session.OpenMailbox();
-        MessageRouter messages = session.Services.Messages;
+        MessageRouter messages = session.Services.MessageRouter;
         List<Unsubscribed> removed = messages.Unsubscribe(mailbox, NamesIn(arguments), kind);
         session.IsSubscribed = Enum.GetValues<SubscriptionKind>().Any(other => messages.CountNames(mailbox, other) > 0);
 
@@ -97,7 +97,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
         // Matching can be slow, so other connections run between the chunks.
         List<byte[]> channels = [];
         foreach (
-            string[] names in session.Services.Messages.SubscribedNames(kind).Chunk(CommandQueue.MaxCommandsAtOnce)
+            string[] names in session.Services.MessageRouter.SubscribedNames(kind).Chunk(CommandQueue.MaxCommandsAtOnce)
         )
         {
             await session.Services.YieldAsync();

@@ -43,8 +43,8 @@ internal sealed class ServerInfo(Session session)
 
     private TimeSpan Uptime => _cluster.Time.GetUtcNow() - ProcessStart;
 
-    // The policy is that of the selected database, so job queues warn if their database is evictable. "lrm" is Redis'
-    // name for "least recently modified". Database 0 is never evictable.
+    // The eviction policy is that of the selected database, so job queues warn if their database is evictable. "lrm" is
+    // Redis' name for "least recently modified". Database 0 is never evictable.
     private string? Policy =>
         _totals?.EvictableDatabases.Contains(session.Settings.Database) switch
         {
@@ -145,7 +145,7 @@ internal sealed class ServerInfo(Session session)
                 ),
         };
 
-    // The counts are those of whole databases, so the client's access token must allow all keys of the database.
+    // The key counts are those of whole databases, so the client's access token must allow all keys of the database.
     private bool MayCount(int number) => new KeyScope(number, session.User.Prefix).HasWholeDatabase;
 
     // These settings of Redis only describe how Diststore behaves.

@@ -30,13 +30,13 @@ internal static class SessionCommands
     /// </summary>
     public static bool Has(this CommandSpec? spec, SessionFlags flags)
     {
-        SessionFlags own = spec switch
+        SessionFlags specFlags = spec switch
         {
             SessionCommandSpec command => command.Flags,
             { Name: "watch" } => SessionFlags.Barrier | ControlsMulti,
             { Name: "script|load" } => Setup,
             _ => None,
         };
-        return (own & flags) == flags;
+        return (specFlags & flags) == flags;
     }
 }

@@ -9,7 +9,7 @@ using static Diststore.Server.Redis.Sessions.SessionFlags;
 
 namespace Diststore.Server.Redis.Handlers;
 
-/// <summary>CLIENT TRACKING and its relatives.</summary>
+/// <summary>CLIENT TRACKING and related commands.</summary>
 internal static class TrackingCommands
 {
     private const int MaxPrefixes = 64;
@@ -107,7 +107,7 @@ internal static class TrackingCommands
 
         // Both access tokens must have the same prefix. Otherwise the target would see keys that its token does not
         // allow.
-        Mailbox? target = session.Services.Messages.FindSubscriber(
+        Mailbox? target = session.Services.MessageRouter.FindSubscriber(
             KeyTracker.Channel,
             int.CreateSaturating(options.Redirect)
         );

@@ -7,7 +7,7 @@ using static Diststore.Server.Redis.Sessions.SessionFlags;
 
 namespace Diststore.Server.Redis.Handlers;
 
-/// <summary>MULTI, WATCH and their relatives. Nothing of a transaction happens before EXEC.</summary>
+/// <summary>MULTI, WATCH and related commands. Nothing of a transaction happens before EXEC.</summary>
 internal static class TransactionCommands
 {
     public static readonly SessionCommandSpec[] Specs =
@@ -27,37 +27,37 @@ internal static class TransactionCommands
     }
 
     /// <summary>Throws if a command may not join the open transaction.</summary>
-    public static void CheckPart(Session session, QueuedCommand part)
+    public static void CheckCanQueue(Session session, QueuedCommand command)
     {
-        CommandContext.Require(!part.Spec.Has(NoMulti), "ERR Command not allowed inside a transaction");
+        CommandContext.Require(!command.Spec.Has(NoMulti), "ERR Command not allowed inside a transaction");
         CommandContext.Require(
-            session.Multi!.SizeBytes + part.SizeBytes <= Command.MaxBytes,
+            session.Multi!.SizeBytes + command.SizeBytes <= Command.MaxBytes,
             "ERR a transaction may have at most 4 MiB"
         );
         CommandContext.Require(
-            session.Multi.Parts is null || session.Client.TryHold(part.Keys.Sum(Entry.SizeOfKey)),
+            session.Multi.QueuedCommands is null || session.Client.TryHold(command.Keys.Sum(Entry.SizeOfKey)),
             Failure.NoMemory.Text
         );
     }
 
-    public static void Queue(Session session, QueuedCommand part)
+    public static void Queue(Session session, QueuedCommand command)
     {
-        session.Multi!.Add(part);
-        if (part.Spec!.Name == "select" && Databases.Parse(part.Arguments[1], out int database) is null)
+        session.Multi!.Add(command);
+        if (command.Spec!.Name == "select" && Databases.Parse(command.Arguments[1], out int database) is null)
         {
             session.Multi.Database = database;
         }
     }
 
     /// <summary>
-    /// Returns EXEC for the engine. It is a script if a part is one, and otherwise a write if a part is one.
+    /// Returns EXEC for the engine. It is a script if any queued command is, and otherwise a write if any is.
     /// </summary>
-    public static ClientCommand ToCommand(Session session, Command[] parts)
+    public static ClientCommand ToCommand(Session session, Command[] commands)
     {
         CommandFlags flags = CommandFlags.ReadAtPrimary | CommandFlags.Slow;
-        foreach (ClientCommand part in parts.OfType<ClientCommand>())
+        foreach (ClientCommand command in commands.OfType<ClientCommand>())
         {
-            flags |= part.Flags & CommandFlags.Script;
+            flags |= command.Flags & CommandFlags.Script;
         }
 
         return new ClientCommand(
@@ -65,7 +65,7 @@ internal static class TransactionCommands
             [.. session.Watched.Keys],
             flags,
             session.Replies.Protocol,
-            Parts: parts,
+            QueuedCommands: commands,
             Versions: [.. session.Watched.Values]
         );
     }
@@ -84,7 +84,7 @@ internal static class TransactionCommands
         reply.Ok();
     }
 
-    // As a part of a transaction, it must leave the keys to EXEC.
+    // Inside MULTI, the keys stay watched, because EXEC must still check them.
     private static void Unwatch(Session session, byte[][] arguments, RespWriter reply)
     {
         if (session.Multi is null)

@@ -27,9 +27,9 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 }
 
 /// <summary>
-/// Implements CLIENT TRACKING: notifies the clients of this process when keys in their near caches change. While any
-/// client tracks keys, the tracker polls the node for invalidations. If the tracker may have missed invalidations, it
-/// makes the clients drop all keys. A "stored" key is a client's key in the form that the cluster stores: with the
+/// Implements CLIENT TRACKING: notifies the clients of this process when keys in their client-side caches change. While
+/// any client tracks keys, the tracker polls the node for invalidations. If the tracker may have missed invalidations,
+/// it makes the clients drop all keys. A "stored" key is a client's key in the form that the cluster stores: with the
 /// prefix of its database, and encoded if necessary. The same poll wakes the <see cref="Waiters"/>. Thread-safe.
 /// </summary>
 internal sealed partial class KeyTracker(

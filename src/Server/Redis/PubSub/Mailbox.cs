@@ -82,7 +82,7 @@ internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, A
 
     /// <summary>
     /// Moves pushes to the replies until the length of the replies reaches <paramref name="maxBytes"/>. If there is no
-    /// memory for a push, returns false. Call this method only from the session's own work, because the replies
+    /// memory for a push, returns false. Call this method only from the connection's read loop, because the replies
     /// are not thread-safe.
     /// </summary>
     public bool TryMoveTo(RespWriter replies, int maxBytes, Func<int, bool> tryHold)

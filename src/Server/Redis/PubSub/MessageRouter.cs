@@ -13,7 +13,9 @@ internal enum SubscriptionKind
     Channel = 0,
     Pattern = 1,
 
-    /// <summary>A channel of SPUBLISH. There are no shards here, but its name is apart from the others.</summary>
+    /// <summary>
+    /// A channel of SPUBLISH. There are no shards here, but these channels have a separate namespace.
+    /// </summary>
     ShardChannel = 2,
 }
 
@@ -78,7 +80,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 brokerSession = _brokerSession;
             }
 
-            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(brokerSession), late: false, began);
+            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(brokerSession), onTimeout: false, began);
             lock (_lock)
             {
                 // The broker session may have ended during the wait. Subscribers of an ended one would get no messages.
@@ -167,7 +169,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     public void SendEvent(string channel, string text, Func<Mailbox, bool> isReceiver) =>
         Deliver(new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)), isReceiver);
 
-    private static bool NeedBrokerSession(IEnumerable<string> names) => !names.All(Channels.IsEvent);
+    private static bool NeedBrokerSession(IEnumerable<string> names) => !names.All(Channels.IsSentinelEvent);
 
     // Called under the lock.
     private bool UsesBrokerSession(Mailbox mailbox) =>
@@ -218,7 +220,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         string reason = ClusterCalls.NoAnswer;
         try
         {
-            MessageReply reply = await cluster.ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
+            MessageReply reply = await cluster.CallBrokerAsync(new MessageRequest(MessageRequestKind.Join));
             var poll = new MessageRequest(MessageRequestKind.Poll, reply.BrokerSession);
             while (reply.Outcome == MessageOutcome.Done)
             {
@@ -237,11 +239,11 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 // because TryEndBrokerSession logs a reason only if there are subscribers.
                 if (TryEndBrokerSession(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
                 {
-                    await cluster.ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
+                    await cluster.CallBrokerAsync(poll with { Kind = MessageRequestKind.Leave });
                     return;
                 }
 
-                reply = await cluster.ExchangeAsync(poll);
+                reply = await cluster.CallBrokerAsync(poll);
             }
 
             if (reply.Outcome == MessageOutcome.Gap)
@@ -361,7 +363,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 {
                     LimitMatchingTime();
                 }
-                else if (!Channels.IsEvent(pattern))
+                else if (!Channels.IsSentinelEvent(pattern))
                 {
                     continue;
                 }

@@ -23,12 +23,12 @@ internal sealed partial class PrimaryAnnouncer(
     private bool _isWatching; // interlocked
 
     /// <summary>The address of this process; null if only its clients know it.</summary>
-    public Uri? Own { get; private set; }
+    public Uri? OwnAddress { get; private set; }
 
     /// <summary>Begins to watch the node, unless an earlier connection has begun that.</summary>
-    public void StartOnce(Uri? own)
+    public void StartOnce(Uri? ownAddress)
     {
-        Own = own;
+        OwnAddress = ownAddress;
         if (cluster.Store is IRedisLocator && !Interlocked.Exchange(ref _isWatching, value: true))
         {
             RedisLocations first = Locate();
@@ -36,7 +36,9 @@ internal sealed partial class PrimaryAnnouncer(
         }
     }
 
-    /// <summary>Returns the known ports. A gateway knows none, because its clients may not reach the nodes.</summary>
+    /// <summary>
+    /// Returns the known Redis addresses. A gateway knows none, because its clients may not reach the nodes.
+    /// </summary>
     public RedisLocations Locate() =>
         cluster.Store is IRedisLocator node
             ? node.Locate()
@@ -46,11 +48,11 @@ internal sealed partial class PrimaryAnnouncer(
     public Uri? AddressOf(string? url)
     {
         Uri? address = url is null ? null : new Uri(url);
-        bool isUnreachable = address is { IsLoopback: true } && Own is not { IsLoopback: true };
+        bool isUnreachable = address is { IsLoopback: true } && OwnAddress is not { IsLoopback: true };
         return isUnreachable ? null : address;
     }
 
-    public Uri? MasterOf(RedisLocations locations) => AddressOf(locations.Primary) ?? Own;
+    public Uri? MasterOf(RedisLocations locations) => AddressOf(locations.Primary) ?? OwnAddress;
 
     private async Task WatchAsync(RedisLocations before)
     {

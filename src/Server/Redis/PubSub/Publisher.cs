@@ -67,7 +67,7 @@ internal sealed class Publisher(ClusterCalls cluster, Guid publisherId)
             bool isFenced = unknownCount <= Interlocked.Read(ref _fencedOutcomes);
             Message[] toSend = isFenced ? messages : [];
             var request = new MessageRequest(MessageRequestKind.Publish, publisherId, unknownCount, toSend);
-            MessageReply reply = await cluster.ExchangeAsync(request, began);
+            MessageReply reply = await cluster.CallBrokerAsync(request, began);
             switch (reply.Outcome)
             {
                 case MessageOutcome.Done when isFenced:

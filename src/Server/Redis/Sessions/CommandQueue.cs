@@ -10,8 +10,8 @@ using Diststore.Server.Redis.PubSub;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Keeps the commands of one client in their order, and groups neighbours into one read, query, write or publish. Each
-/// group waits until the previous one is answered; otherwise it could overtake that one. Not thread-safe.
+/// Keeps the commands of one client in their order, and groups consecutive ones into one read, query, write or publish.
+/// Each group waits until the previous one is answered; otherwise it could overtake that one. Not thread-safe.
 /// </summary>
 internal sealed class CommandQueue(Session session)
 {
@@ -21,8 +21,8 @@ internal sealed class CommandQueue(Session session)
     /// <summary>The number of commands after which a connection yields to other connections.</summary>
     public const int MaxCommandsAtOnce = 100;
 
-    // The work of the reads that are evaluated here at once, besides that for passing over their values. It is enough
-    // for all elements of an inline collection.
+    // Limits the KeySpace.Work of reads that this process evaluates at once, besides one scan of their values. It is
+    // enough for all elements of an inline collection.
     private const int MaxLocalWork = 4 * KeySpace.CheapWork;
 
     private readonly Queue<QueuedCommand> _commands = new();
@@ -31,7 +31,7 @@ internal sealed class CommandQueue(Session session)
 
     /// <summary>
     /// True if a further command could join the first one's group. Otherwise adding it would only waste memory, because
-    /// the reply of a handler can be hundreds of times as long as its request.
+    /// the reply of a handler can be hundreds of times as large as its request.
     /// </summary>
     public bool WantsMore => SizeBytes < MaxBytes && !_commands.Peek().IsFinished;
 
@@ -105,7 +105,7 @@ internal sealed class CommandQueue(Session session)
             && (!command.IsStrong || flags.HasFlag(CommandFlags.ReadsValues));
     }
 
-    // A write goes to the primary with all commands behind it, up to a PUBLISH. A query takes only further queries
+    // A write goes to the primary with all commands after it, up to a PUBLISH. A query takes only further queries
     // along. The primary may evaluate only the first commands; the others stay for the next group.
     private async ValueTask SendAsync(QueuedCommand first)
     {
@@ -181,7 +181,7 @@ internal sealed class CommandQueue(Session session)
     // Returns whether a read has succeeded. Otherwise fails the command.
     private bool Accept(QueuedCommand command, in ReadResult read)
     {
-        command.IsForwarded = read.Forwarding != Forwarding.None;
+        command.IsForwarded = read.ForwardReason != ForwardReason.None;
         if (!MultiGetResult.IsKnown(read))
         {
             Fail([command], Failure.NothingDone(read.Detail));
@@ -199,9 +199,9 @@ internal sealed class CommandQueue(Session session)
         long work = 0;
         foreach (QueuedCommand command in group)
         {
-            bool isEnough =
+            bool isAtLimit =
                 next > 0 && (work > MaxLocalWork || replyBytes >= MaxBytes || !session.Client.TryHold(2 * replyBytes));
-            if (isEnough || next + command.Keys.Length > entries.Count)
+            if (isAtLimit || next + command.Keys.Length > entries.Count)
             {
                 break;
             }
@@ -228,7 +228,7 @@ internal sealed class CommandQueue(Session session)
         return work;
     }
 
-    // Leaves the command unfinished if it needs pages, or is costly.
+    // Leaves the command unfinished if it needs the B+tree pages of a collection, or is too costly.
     private long Evaluate(QueuedCommand command, IEnumerable<Entry?> entries)
     {
         var states = new Dictionary<string, KeyState>(command.Keys.Length);
@@ -246,7 +246,7 @@ internal sealed class CommandQueue(Session session)
             }
         }
 
-        // Reads that need the time run at the primary.
+        // Reads that need the current time run at the primary.
         var keys = new KeySpace(states, now: default, Services.Cluster.Time, Services.Random)
         {
             MaxValueBytes = Services.MaxValueBytes,
@@ -270,8 +270,8 @@ internal sealed class CommandQueue(Session session)
         command.HasBareValue = true;
     }
 
-    // Returns the first command, and the following ones that belong to it and fit. A finished command does not end a
-    // group.
+    // Returns the first command, and the following ones that belong to its group and fit. A finished command does not
+    // end a group.
     private List<QueuedCommand> Collect(Func<QueuedCommand, bool> belongs, int maxKeys = MultiGetRequest.MaxKeys)
     {
         var group = new List<QueuedCommand>(Math.Min(_commands.Count, MaxCommandsAtOnce));

@@ -2,7 +2,7 @@ using System.Net;
 
 namespace Diststore.Server.Redis.Sessions;
 
-/// <summary>The ends of a connection.</summary>
+/// <summary>The two endpoints of a connection.</summary>
 /// <param name="Address">The client's address.</param>
 /// <param name="LocalAddress">The address that the client has connected to.</param>
 /// <param name="Disconnect">Closes the connection soon. Thread-safe.</param>
@@ -34,12 +34,13 @@ internal interface IClient
 
     /// <summary>
     /// Waits for a task. Meanwhile, sends replies and pushes, and receives commands. Returns false as soon as the
-    /// client sends no more, its commands have no room, or the host stops.
+    /// client sends no more, there is no memory for its commands, or the host stops.
     /// </summary>
     Task<bool> WaitAsync(Task task);
 
     /// <summary>
     /// Returns true when the client has taken over the replies of the next send. Returns false if that stays in doubt.
+    /// See <c>PopDeliveryTracker</c>.
     /// </summary>
     Task<bool> ConfirmRepliesAsync();
 }

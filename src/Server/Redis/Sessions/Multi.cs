@@ -4,7 +4,7 @@ namespace Diststore.Server.Redis.Sessions;
 internal sealed class Multi
 {
     /// <summary>The commands; null after an error, which aborts the transaction.</summary>
-    public List<QueuedCommand>? Parts { get; private set; } = [];
+    public List<QueuedCommand>? QueuedCommands { get; private set; } = [];
 
     public int SizeBytes { get; private set; }
 
@@ -13,19 +13,19 @@ internal sealed class Multi
     /// <summary>The database for the keys of the next command. A queued SELECT changes it.</summary>
     public required int Database { get; set; }
 
-    public void Add(QueuedCommand part)
+    public void Add(QueuedCommand command)
     {
-        if (Parts is not null)
+        if (QueuedCommands is not null)
         {
-            Parts.Add(part);
-            SizeBytes += part.Data?.SizeBytes ?? part.SizeBytes;
-            KeyCount += part.Keys.Length;
+            QueuedCommands.Add(command);
+            SizeBytes += command.Data?.SizeBytes ?? command.SizeBytes;
+            KeyCount += command.Keys.Length;
         }
     }
 
     public void Abort()
     {
-        Parts = null;
+        QueuedCommands = null;
         SizeBytes = 0;
         KeyCount = 0;
     }

@@ -32,7 +32,7 @@ internal sealed class QueuedCommand(RespRequest request, CommandSpec? spec)
     public CommandResult? Result { get; set; }
 
     /// <summary>
-    /// True if the reply of the result is the bare value of a GET, or null for none. That saves a copy.
+    /// True if the reply of the result is the value of a GET without RESP framing, or null for none. That saves a copy.
     /// </summary>
     public bool HasBareValue { get; set; }
 

@@ -13,7 +13,7 @@ namespace Diststore.Server.Redis.Sessions;
 /// <summary>The services that all sessions of a process share. Thread-safe.</summary>
 internal sealed class RedisServices
 {
-    // With this many further groups, those without a connection are forgotten.
+    // If client groups outnumber sessions by more than this, the groups without a connection are forgotten.
     private const int MaxUnusedGroups = 4096;
 
     private readonly Dictionary<(string User, IPAddress Address), ClientGroup> _groups = []; // guarded by itself
@@ -41,10 +41,10 @@ internal sealed class RedisServices
         Guid processId = RandomIds.Create(random);
         Pops = new PopAcknowledger(Cluster, Sender, processId);
         Waiters = new Waiters(time);
-        Messages = new MessageRouter(Cluster, Pushes);
+        MessageRouter = new MessageRouter(Cluster, Pushes);
         Publisher = new Publisher(Cluster, processId);
-        Tracker = new KeyTracker(Cluster, Pushes, Messages, Waiters);
-        Announcer = new PrimaryAnnouncer(Cluster, Messages, ConnectedGroups, OnPrimaryLost);
+        Tracker = new KeyTracker(Cluster, Pushes, MessageRouter, Waiters);
+        Announcer = new PrimaryAnnouncer(Cluster, MessageRouter, ConnectedGroups, OnPrimaryLost);
         Random = random;
         MaxValueBytes = maxValueBytes;
     }
@@ -55,7 +55,7 @@ internal sealed class RedisServices
 
     public PushMessages Pushes { get; } = new();
 
-    public MessageRouter Messages { get; }
+    public MessageRouter MessageRouter { get; }
 
     public Publisher Publisher { get; }
 
@@ -67,7 +67,7 @@ internal sealed class RedisServices
 
     public PrimaryAnnouncer Announcer { get; }
 
-    /// <summary>Evaluates the reads that need no pages.</summary>
+    /// <summary>Evaluates the reads that need no B+tree pages of a collection.</summary>
     public CommandEngine Engine { get; } = new();
 
     public Random Random { get; }

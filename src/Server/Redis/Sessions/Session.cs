@@ -80,7 +80,7 @@ internal sealed class Session
     /// <summary>Null while CLIENT TRACKING is off.</summary>
     public Tracking? Tracking { get; set; }
 
-    public bool IsListening => IsSubscribed || Tracking is not null;
+    public bool IsSubscribedOrTracking => IsSubscribed || Tracking is not null;
 
     /// <summary>
     /// True if the client may send only a few commands, because it could not tell other replies from messages.
@@ -102,8 +102,8 @@ internal sealed class Session
     /// <summary>True if no further command begins, and the connection closes after the replies.</summary>
     public bool IsClosing { get; set; }
 
-    /// <summary>Ends when the last blocking pop is acknowledged or requeued.</summary>
-    public Task LastPop { get; set; } = Task.CompletedTask;
+    /// <summary>Ends when this process has recorded the last blocking pop as delivered, or has requeued it.</summary>
+    public Task LastPopAck { get; set; } = Task.CompletedTask;
 
     /// <summary>The approximate memory of the commands that have no reply yet, in bytes.</summary>
     public int WaitingBytes { get; set; }
@@ -119,7 +119,7 @@ internal sealed class Session
         if (user != User)
         {
             // Otherwise a subscriber would keep channels that only its former access token allows.
-            if (IsListening)
+            if (IsSubscribedOrTracking)
             {
                 Peer.Disconnect();
             }
@@ -171,7 +171,7 @@ internal sealed class Session
 
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {
-            Services.Messages.Unsubscribe(Mailbox, names: [], kind);
+            Services.MessageRouter.Unsubscribe(Mailbox, names: [], kind);
         }
 
         StopTracking();

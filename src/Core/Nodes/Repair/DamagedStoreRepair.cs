@@ -13,7 +13,7 @@ namespace Diststore.Core.Nodes.Repair;
 /// nodes. So two masters can repair each other if different parts of their disks are damaged. This node then restarts
 /// with the repaired store. Node scheduler only.
 /// </summary>
-internal sealed class MutualRepair(
+internal sealed class DamagedStoreRepair(
     NodeContext context,
     ViewTracker views,
     ClusterObserver observer,

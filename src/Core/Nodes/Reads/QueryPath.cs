@@ -10,7 +10,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// <summary>
 /// Forwards queries, listings, reads of changes and the start of backups to a master. Node scheduler only.
 /// </summary>
-internal sealed class ScanPath(
+internal sealed class QueryPath(
     NodeContext context,
     RoleManager roleManager,
     PrimaryLocator locator,
@@ -19,7 +19,7 @@ internal sealed class ScanPath(
 {
     private string Name => context.Name;
 
-    /// <summary>Has the primary evaluate queries.</summary>
+    /// <summary>Sends queries (commands that cannot write) to the primary.</summary>
     public async Task<QueryResult> QueryAsync(CommandRequest request)
     {
         QueryResult? result = await locator.CallPrimaryAsync<QueryResult>(view => QueryOnceAsync(view, request));
@@ -58,7 +58,7 @@ internal sealed class ScanPath(
         return reply switch
         {
             { Page: { } page } => page with { Node = Name },
-            { IsGone: true } => new ChangesResult(
+            { HasResumeTokenExpired: true } => new ChangesResult(
                 ChangesOutcome.Gone,
                 [],
                 Name,
@@ -117,7 +117,7 @@ internal sealed class ScanPath(
             return PrimaryAttempt<WatchReply>.Failed(repliedView: null);
         }
 
-        bool isFromPrimary = reply.Page is not null || reply.IsGone || reply.IsBusy;
+        bool isFromPrimary = reply.Page is not null || reply.HasResumeTokenExpired || reply.IsBusy;
         return isFromPrimary ? reply : PrimaryAttempt<WatchReply>.Failed(reply.View);
     }
 }

@@ -14,7 +14,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Diststore.Server.Tests.Http;
 
 /// <summary><c>GET /list</c> with many pages.</summary>
-public sealed class KeyListerTests : IAsyncLifetime
+public sealed class NodeKeyRoutesTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
