@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -13,6 +14,7 @@ public sealed class QueryTests : IAsyncLifetime
     private readonly TestTime _nodeTime = new() { Runs = true };
     private readonly GatedThread[] _levels = [new(), new(), new()];
     private readonly ConcurrentQueue<string> _calls = new(); // from the port to the node
+    private readonly ConcurrentQueue<int> _pipelineCounts = new(); // of each query
     private TestServer _server = null!;
 
     public async Task InitializeAsync()
@@ -36,6 +38,7 @@ public sealed class QueryTests : IAsyncLifetime
                 OnQuery = request =>
                 {
                     _calls.Enqueue("query");
+                    _pipelineCounts.Enqueue(request.Pipelines.Length);
                     return node.QueryAsync(request).AsTask();
                 },
             },
@@ -215,6 +218,30 @@ public sealed class QueryTests : IAsyncLifetime
         Assert.Contains("too many slow reads", (await first).Detail, StringComparison.Ordinal);
         Assert.Single(await Task.WhenAll(queries), static result => result.Pipelines is null);
         Assert.NotNull((await _server.Node.QueryAsync(request)).Pipelines);
+    }
+
+    [Fact]
+    public async Task A_costly_query_leaves_its_coalesced_request_and_the_others_get_their_replies()
+    {
+        _levels[0].Close();
+        _levels[1].Close();
+        Task<PipelineOutcome> first = QueryAsync("KEYS *");
+        Task<PipelineOutcome> costly = QueryAsync($"ZUNION 300{string.Concat(Enumerable.Repeat(" z", 300))}");
+        Task<PipelineOutcome>[] cheap = [.. Enumerable.Range(0, 20).Select(i => QueryAsync($"ZSCORE z {i}"))];
+        _levels[0].CountsTime = true;
+        _levels[0].Open();
+
+        PipelineOutcome[] outcomes = await Task.WhenAll(cheap).WaitAsync(Eventually.Timeout);
+        Assert.All(outcomes, static outcome => Assert.Equal("$1 1", outcome.Result!.Results[0].Text()));
+        Assert.Contains(1 + cheap.Length, _pipelineCounts);
+        Assert.False(costly.IsCompleted);
+
+        _levels[1].Open();
+        await first;
+        Assert.StartsWith("*2000 ", (await costly).Result!.Results[0].Text(), StringComparison.Ordinal);
+
+        Task<PipelineOutcome> QueryAsync(string command) =>
+            _server.RedisServices.Sender.QueryAsync([TestCommands.Parse(command)], expectedCost: default);
     }
 
     // Sends commands on a new connection.

@@ -12,7 +12,7 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="MaxBytes">The maximum length of each value.</param>
 /// <param name="ExpectedCost">
 /// If the client's previous request was slow, the time that it took at the primary; otherwise zero. Such clients wait
-/// in a separate queue.
+/// in a separate queue. With zero, a query gets only a few milliseconds, and a costlier pipeline gets no results.
 /// </param>
 /// <param name="Confirmed">
 /// The <see cref="IdempotencyToken.Key"/> of each earlier request whose results the sender has received.

@@ -59,7 +59,7 @@ public static class SystemKeys
     }
 
     /// <summary>
-    /// Returns the system key that stores the progress of eviction in these Redis databases, as a sequence of the log.
+    /// Returns the system key that stores the progress of eviction in these databases, as a sequence of the log.
     /// </summary>
     public static string EvictedThrough(IEnumerable<int> databases) => "\0e" + string.Join(',', databases.Order());
 

@@ -22,6 +22,9 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
     private const int MaxWaiting = 2048;
     private const int MaxLargeRequestBytes = 64 << 20;
 
+    // For all pipelines of a coalesced request.
+    private const int MaxWorkInMemory = 8 * KeySpace.CheapWork;
+
     private static readonly QueryResult Busy = new(Pipelines: null, "too many slow reads are waiting; try again");
 
     // The first thread gets several queries at once, so that it need not wait for the node's scheduler between them.
@@ -79,7 +82,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         {
             Store = new MemoryReader(context.Store),
             QueryTimeLimit = _levels[0].Time,
-            MaxWork = KeySpace.CheapWork,
+            MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
         };
         var evaluator = new PipelineEvaluator(keys, context, hasTimeLimit: false);
         PipelineResult[] results = evaluator.Evaluate(request);
@@ -125,7 +128,10 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
                     async () => context.TimeSince(began) < MaxTime ? await EvaluateAsync(level, request, now) : null,
                     static () => null
                 );
-                if (evaluation is null || evaluation.Results[0].Results.Length > 0)
+
+                // Other clients wait for a coalesced request, so its sender repeats each costly pipeline alone.
+                bool isCoalesced = request.ExpectedCost == TimeSpan.Zero;
+                if (evaluation is null || evaluation.Results[0].Results.Length > 0 || isCoalesced)
                 {
                     return evaluation;
                 }

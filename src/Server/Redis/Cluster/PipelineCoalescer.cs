@@ -30,7 +30,7 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest
     private Task _lastSent = Task.CompletedTask; // guarded by _lock
 
     /// <summary>
-    /// Sends a pipeline. Returns null if it needs a request of its own, because it is too large or too old.
+    /// Sends a pipeline. Returns null if it needs a request of its own, because it is too large, old or costly.
     /// </summary>
     public async ValueTask<PipelineOutcome?> TrySendAsync(Command[] pipeline, long began, CancellationToken clientGone)
     {
@@ -39,15 +39,17 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest
         {
             RequestOutcome outcome = await JoinAsync(pipeline, bytes, began, out int index, clientGone);
 
+            PipelineResult? result = outcome.Results?.ElementAtOrDefault(index);
+            if (result is { Results: [] })
+            {
+                return null;
+            }
+
             // A pipeline that the primary has not evaluated joins the next request. But a fenced script is not sent
             // again, because it may have crashed a primary.
             bool isFencedScript =
                 outcome.Results is [] && Array.Exists(pipeline, static command => command.Cost == CostClass.Script);
-            if (
-                outcome.Results is null
-                || outcome.Results.ElementAtOrDefault(index)?.Results.Length > 0
-                || isFencedScript
-            )
+            if (outcome.Results is null || result is not null || isFencedScript)
             {
                 return outcome.Of(index);
             }

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Server.Redis.Cluster;
@@ -19,6 +20,9 @@ internal sealed class PipelineSender
     // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of pipelines
     // are random, so pipelines need no fingerprint.
     private static readonly byte[] NoFingerprint = new byte[HashBytes];
+
+    private static readonly TimeSpan MinCostAlone = TimeSpan.FromMilliseconds(1);
+    private static readonly Failure ExpiryPending = Failure.NothingDone(RefusalText.ExpiryPending);
 
     // A committed position from the replies to recent writes. Each new idempotency token carries this position.
     private readonly RecentPosition _recentPosition;
@@ -97,24 +101,22 @@ internal sealed class PipelineSender
     }
 
     /// <summary>
-    /// Sends a pipeline of queries. Only reads of entry headers are coalesced, because any other query can be slow.
+    /// Sends a pipeline of queries. It is coalesced with others, unless it is expected or found to be costly.
     /// </summary>
     public async Task<PipelineOutcome> QueryAsync(Command[] pipeline, TimeSpan expectedCost)
     {
         long began = Time.GetTimestamp();
-        bool mayCoalesce = Array.TrueForAll(pipeline, static command =>
-            command is { Cost: CostClass.Light, ValueKeys: [] }
-        );
+        bool mayCoalesce = expectedCost == TimeSpan.Zero;
         if (mayCoalesce && await _queries.TrySendAsync(pipeline, began, CancellationToken.None) is { } coalesced)
         {
-            // The cause of a failure can be another client's key, so the pipeline gets a second attempt alone.
-            if (coalesced.Result is not null || _cluster.TimeLeft(began, AttemptDeadline) == TimeSpan.Zero)
+            // The expired key can be that of another client, so the pipeline gets a second attempt alone.
+            if (coalesced.Failure != ExpiryPending)
             {
                 return coalesced;
             }
         }
 
-        RequestOutcome outcome = await SendQueryAsync([pipeline], began, expectedCost);
+        RequestOutcome outcome = await SendQueryAsync([pipeline], began, mayCoalesce ? MinCostAlone : expectedCost);
         return outcome.Of(index: 0);
     }
 
