@@ -9,6 +9,9 @@ internal sealed class TestTime : TimeProvider
     private long _moved;
     private long _wallAhead;
 
+    [ThreadStatic]
+    private static long? _stoppedTimestamp;
+
     /// <summary>The first time of day. The default is that of the system, in whole seconds.</summary>
     public DateTimeOffset Start { get; init; } =
         DateTimeOffset.FromUnixTimeSeconds(System.GetUtcNow().ToUnixTimeSeconds());
@@ -46,7 +49,21 @@ internal sealed class TestTime : TimeProvider
             once();
         }
 
-        return TimeSpan.TicksPerHour + Ticks; // never 0, as with a real clock
+        return _stoppedTimestamp ?? (TimeSpan.TicksPerHour + Ticks); // never 0, as with a real clock
+    }
+
+    /// <summary>Runs an action, during which timestamps stand still on the current thread.</summary>
+    public void RunInNoTime(Action action)
+    {
+        _stoppedTimestamp = GetTimestamp();
+        try
+        {
+            action();
+        }
+        finally
+        {
+            _stoppedTimestamp = null;
+        }
     }
 
     public override DateTimeOffset GetUtcNow() => Start.AddTicks(Ticks + Volatile.Read(ref _wallAhead));

@@ -12,10 +12,12 @@ namespace Diststore.Server.Tests.Redis;
 public sealed class QueryTests : IAsyncLifetime
 {
     private readonly TestTime _nodeTime = new() { Runs = true };
-    private readonly GatedThread[] _levels = [new(), new(), new()];
+    private readonly GatedThread[] _levels;
     private readonly ConcurrentQueue<string> _calls = new(); // from the port to the node
     private readonly ConcurrentQueue<int> _pipelineCounts = new(); // of each query
     private TestServer _server = null!;
+
+    public QueryTests() => _levels = [new(_nodeTime), new(_nodeTime), new(_nodeTime)];
 
     public async Task InitializeAsync()
     {
@@ -226,7 +228,7 @@ public sealed class QueryTests : IAsyncLifetime
         _levels[0].Close();
         _levels[1].Close();
         Task<PipelineOutcome> first = QueryAsync("KEYS *");
-        Task<PipelineOutcome> costly = QueryAsync($"ZUNION 300{string.Concat(Enumerable.Repeat(" z", 300))}");
+        Task<PipelineOutcome> costly = QueryAsync($"ZUNION 100{string.Concat(Enumerable.Repeat(" z", 100))}");
         Task<PipelineOutcome>[] cheap = [.. Enumerable.Range(0, 20).Select(i => QueryAsync($"ZSCORE z {i}"))];
         _levels[0].CountsTime = true;
         _levels[0].Open();
@@ -252,7 +254,7 @@ public sealed class QueryTests : IAsyncLifetime
     }
 
     // Holds its queries back while it is closed.
-    private sealed class GatedThread : ICommandThread
+    private sealed class GatedThread(TestTime nodeTime) : ICommandThread
     {
         private readonly CommandThread _thread = new(TimeProvider.System);
         private TaskCompletionSource? _gate;
@@ -279,8 +281,7 @@ public sealed class QueryTests : IAsyncLifetime
             }
             else
             {
-                clock.ProcessorTime = static () => TimeSpan.Zero;
-                evaluate();
+                nodeTime.RunInNoTime(evaluate);
             }
 
             Finished++;
