@@ -4,7 +4,7 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Starts two nodes and a gateway with the smallest and the largest value of every setting.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class BoundsTests
 {
     // The free ports depend on the machine. MinInSync=2 refuses writes until two masters are in sync.

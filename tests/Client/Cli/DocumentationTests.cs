@@ -52,7 +52,7 @@ public sealed partial class DocumentationTests
         }
     }
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Every_example_works()
     {
         using var temporary = new TempDirectory();
