@@ -316,6 +316,7 @@ public sealed class UnackedPopTests
         await Eventually.TrueAsync(() =>
         {
             time.FireAll(Tick);
+            time.FireAll(ClusterCalls.RetryPause); // on a busy machine, the node can time out
             return Volatile.Read(ref extended) >= Jobs;
         });
         nodeTime.Advance(TimeSpan.FromSeconds(7));

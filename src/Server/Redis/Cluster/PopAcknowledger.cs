@@ -13,16 +13,19 @@ internal sealed class PopAcknowledger
 {
     private const int MaxPerPipeline = 400; // so that the pipeline fits into a coalesced request
 
-    private static readonly TimeSpan ExtensionCost = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(25);
 
     private readonly ClusterCalls _cluster;
     private readonly PipelineSender _sender;
     private readonly Guid _processId;
-    private readonly SingleFlight<bool> _sending;
+    private readonly SingleFlight<bool> _sendingAcks;
+    private readonly SingleFlight<bool> _sendingExtensions;
 
     // The queue needs no limit, because each of these commands follows a pop, which takes longer.
-    private readonly ConcurrentQueue<Command> _waiting = new();
+    private readonly ConcurrentQueue<Command> _acks = new();
+
+    // An extension rewrites the elements, so it must not delay the acks of other clients. A pop has at most one here.
+    private readonly ConcurrentQueue<Command> _extensions = new();
     private long _lastAttempt; // interlocked
 
     public PopAcknowledger(ClusterCalls cluster, PipelineSender sender, Guid processId)
@@ -30,7 +33,8 @@ internal sealed class PopAcknowledger
         _cluster = cluster;
         _sender = sender;
         _processId = processId;
-        _sending = new SingleFlight<bool>(SendWaitingAsync);
+        _sendingAcks = new SingleFlight<bool>(() => SendAsync(_acks));
+        _sendingExtensions = new SingleFlight<bool>(() => SendAsync(_extensions));
     }
 
     /// <summary>Returns the id of a new attempt of a blocking command.</summary>
@@ -46,31 +50,31 @@ internal sealed class PopAcknowledger
         await isDelivered.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
         while (!isDelivered.IsCompleted)
         {
-            // Extending the deadline rewrites the elements, so it must not delay the acks of other clients.
-            Task extending = _sender.WriteAsync([new ExtendAckDeadline(id)], expectedCost: ExtensionCost);
+            _extensions.Enqueue(new ExtendAckDeadline(id));
+            Task extending = _sendingExtensions.NextAsync();
             await isDelivered.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
             await extending;
         }
 
-        _waiting.Enqueue(await isDelivered ? new AckPop(id) : UnackedPops.RequeueNow(id));
-        await _sending.NextAsync();
+        _acks.Enqueue(await isDelivered ? new AckPop(id) : UnackedPops.RequeueNow(id));
+        await _sendingAcks.NextAsync();
     }
 
     // A pipeline that fails is not repeated, so the primary requeues its elements. The client's next command has
     // probably failed too, and some frameworks then drop their job.
-    private async Task<bool> SendWaitingAsync()
+    private async Task<bool> SendAsync(ConcurrentQueue<Command> waiting)
     {
         await Task.Delay(CollectTime, _cluster.Time);
-        for (int left = _waiting.Count; left > 0; )
+        for (int left = waiting.Count; left > 0; )
         {
-            PipelineOutcome outcome = await _sender.WriteAsync([.. _waiting.Take(Math.Min(left, MaxPerPipeline))]);
+            PipelineOutcome outcome = await _sender.WriteAsync([.. waiting.Take(Math.Min(left, MaxPerPipeline))]);
             if (outcome.Result is not { } result)
             {
-                _waiting.Clear();
+                waiting.Clear();
                 return false;
             }
 
-            Array.ForEach(result.Results, reply => _waiting.TryDequeue(out _));
+            Array.ForEach(result.Results, reply => waiting.TryDequeue(out _));
             left -= result.Results.Length;
         }
 
