@@ -1,9 +1,22 @@
+using Diststore.Tests.Common;
+
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>The health checks of clients, while the process has lost the primary.</summary>
 public sealed class LostPrimaryTests
 {
     private readonly FakeCluster _cluster = new();
+
+    [Fact]
+    public async Task A_pause_before_the_first_ping_does_not_count_as_a_lost_primary()
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(nodeTime: time);
+
+        time.Advance(TimeSpan.FromSeconds(5));
+
+        Assert.False(server.Node.Locate().IsPrimaryLost);
+    }
 
     [Theory]
     [InlineData(2, "*2 $4 pong $0")]

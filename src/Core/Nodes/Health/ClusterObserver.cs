@@ -56,7 +56,7 @@ internal sealed class ClusterObserver(
     // has lost them. A view with a higher epoch is not lost: the registry may have stored it after the reply.
     private long _maxEpochBeforeRegistryReply;
     private string? _loggedConflict;
-    private bool _wasPrimarySilent; // at the last update
+    private volatile bool _wasPrimarySilent; // at the last update
 
     // Which limit the full store has reached. Becomes None when the cluster accepts writes again.
     private WriteRefusal _storeFullRefusal;
@@ -102,7 +102,7 @@ internal sealed class ClusterObserver(
     /// this process alone does not count. Thread-safe.
     /// </summary>
     public bool IsPrimarySilentFor(TimeSpan time) =>
-        _primaryReply is null && context.Time.GetElapsedTime(Volatile.Read(ref _primaryRepliedAt)) >= time;
+        _wasPrimarySilent && context.Time.GetElapsedTime(Volatile.Read(ref _primaryRepliedAt)) >= time;
 
     /// <summary>Runs until the node stops.</summary>
     public async Task RunAsync()
