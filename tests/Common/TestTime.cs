@@ -113,7 +113,10 @@ internal sealed class TestTime : TimeProvider
         Array.ForEach(FindTimers(timer => timer.Duration == duration), static timer => timer.Fire());
 
     /// <summary>Returns true if a timer with this duration is set.</summary>
-    public bool HasTimer(TimeSpan duration) => FindTimers(timer => timer.Duration == duration).Length > 0;
+    public bool HasTimer(TimeSpan duration) => CountTimers(duration) > 0;
+
+    /// <summary>Returns the number of timers with this duration that are set.</summary>
+    public int CountTimers(TimeSpan duration) => FindTimers(timer => timer.Duration == duration).Length;
 
     private TestTimer[] FindTimers(Predicate<TestTimer> match)
     {

@@ -25,6 +25,9 @@ public sealed class UnackedPopTests
     // The period of the checks for an acknowledgement, and the time for which acks are collected.
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(25);
 
+    // Stands still. Otherwise the primary would requeue the pops of a slow test.
+    private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
+
     [Fact]
     public async Task The_elements_of_a_dead_process_go_back_to_their_ends_also_after_a_delete_and_in_a_full_store()
     {
@@ -58,7 +61,7 @@ public sealed class UnackedPopTests
     [Fact]
     public async Task A_member_that_was_added_again_keeps_its_new_score_and_the_log_says_so()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("ZADD z 1 a 2 b");
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
@@ -75,7 +78,7 @@ public sealed class UnackedPopTests
     [InlineData(4, 900_000, 2)]
     public async Task A_pop_takes_only_what_one_step_can_put_back(int count, int bytes, int expected)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Range(0, count).Select(i => $"ZADD z {i} {i}{new string('x', bytes)}"));
 
@@ -89,7 +92,7 @@ public sealed class UnackedPopTests
     [Fact]
     public async Task A_flush_deletes_the_unacked_pops_of_its_database_in_steps()
     {
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        await using TestServer server = await TestServer.StartAsync(allowsFlush: true, nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         foreach (string id in (string[])["0/a", "10/a", "1/a", "1/b", "1/c", "1/d", "1/e", "1/f"])
         {
@@ -163,19 +166,23 @@ public sealed class UnackedPopTests
     )
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
+        await using TestServer server = await TestServer.StartAsync(
+            portTime: time,
+            nodeTime: _nodeTime,
+            store: node => new SlowStore(node)
             {
-                if (!writeFails || request.Pipelines[0][0].AllKeys is not ["unacked"])
+                OnWrite = async request =>
                 {
-                    return await node.WriteAsync(request);
-                }
+                    if (!writeFails || request.Pipelines[0][0].AllKeys is not ["unacked"])
+                    {
+                        return await node.WriteAsync(request);
+                    }
 
-                time.Advance(ClusterCalls.MaxWait);
-                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
-            },
-        });
+                    time.Advance(ClusterCalls.MaxWait);
+                    return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+                },
+            }
+        );
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
@@ -220,11 +227,15 @@ public sealed class UnackedPopTests
     {
         var time = new TestTime();
         var poll = new TaskCompletionSource<MessageReply>();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnExchange = async request =>
-                request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.CallBrokerAsync(request),
-        });
+        await using TestServer server = await TestServer.StartAsync(
+            portTime: time,
+            nodeTime: _nodeTime,
+            store: node => new SlowStore(node)
+            {
+                OnExchange = async request =>
+                    request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.CallBrokerAsync(request),
+            }
+        );
         using Wire worker = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
         using Wire producer = await server.ConnectAsync();
@@ -265,7 +276,7 @@ public sealed class UnackedPopTests
     public async Task A_job_returns_if_the_node_is_paused_right_after_the_reply_and_the_worker_closes()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
         using Wire worker = await server.ConnectAsync();
         using Wire producer = await server.ConnectAsync();
         await producer.AskAsync("RPUSH k a");
@@ -286,16 +297,15 @@ public sealed class UnackedPopTests
         string job = new('x', 200_000);
         int extended = 0;
         var time = new TestTime();
-        var nodeTime = new TestTime { HasSystemTimers = true };
         await using TestServer server = await TestServer.StartAsync(
             portTime: time,
-            nodeTime: nodeTime,
+            nodeTime: _nodeTime,
             store: node => new SlowStore(node)
             {
                 OnWrite = async request =>
                 {
                     WriteResult result = await node.WriteAsync(request);
-                    if (request.Pipelines[0][0] is ExtendAckDeadline)
+                    if (request.Pipelines is [[ExtendAckDeadline, ..], ..])
                     {
                         Interlocked.Add(ref extended, result.Pipelines?[0].Results.Length ?? 0);
                     }
@@ -311,7 +321,7 @@ public sealed class UnackedPopTests
         await producer.AskAsync("RPUSH marker a");
         await server.RunElsewhereAsync("BLPOP marker 0", attemptId: "0/marker");
 
-        nodeTime.Advance(TimeSpan.FromSeconds(5));
+        _nodeTime.Advance(TimeSpan.FromSeconds(5));
         time.AdvanceSeconds(5);
         await Eventually.TrueAsync(() =>
         {
@@ -319,7 +329,7 @@ public sealed class UnackedPopTests
             time.FireAll(ClusterCalls.RetryPause); // on a busy machine, the node can time out
             return Volatile.Read(ref extended) >= Jobs;
         });
-        nodeTime.Advance(TimeSpan.FromSeconds(7));
+        _nodeTime.Advance(TimeSpan.FromSeconds(7));
         time.Advance(TimeSpan.FromSeconds(7));
         await Eventually.TrueAsync(async () => await producer.AskAsync("LLEN marker") == ":1");
         await Task.WhenAll(
@@ -361,13 +371,17 @@ public sealed class UnackedPopTests
         );
         await using TestServer server = await TestServer.StartAsync(
             options => options.TokensFile = TokensFile.Open(tokens.File),
-            portTime: time
+            portTime: time,
+            nodeTime: _nodeTime
         );
         using Wire tenant = await server.ConnectAsync();
         Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(_ => server.ConnectAsync()));
         await Task.WhenAll(
             workers.Select(static (worker, i) => worker.SendAsync("AUTH own", $"RPUSH {i} a", $"BLPOP {i} 0"))
         );
+
+        // A worker can have its reply before the port has noted the time of that reply.
+        await Eventually.TrueAsync(() => time.CountTimers(Tick) >= Jobs);
         while (server.RedisServices.FlushSlots.CurrentCount > 0)
         {
             await server.RedisServices.FlushSlots.WaitAsync();
@@ -395,7 +409,7 @@ public sealed class UnackedPopTests
     public async Task An_element_that_returns_keeps_the_expiry_of_its_key(string add, string pop)
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
         using Wire worker = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string[] replies = await worker.SendAsync("CLIENT ID", add, "EXPIRE q 3000", "PEXPIRETIME q", pop);
@@ -412,14 +426,18 @@ public sealed class UnackedPopTests
         const int Count = 200;
         int deletions = 0;
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
+        await using TestServer server = await TestServer.StartAsync(
+            portTime: time,
+            nodeTime: _nodeTime,
+            store: node => new SlowStore(node)
             {
-                deletions += request.Pipelines[0][0].AllKeys is [] ? 1 : 0;
-                return await node.WriteAsync(request);
-            },
-        });
+                OnWrite = async request =>
+                {
+                    deletions += request.Pipelines[0][0].AllKeys is [] ? 1 : 0;
+                    return await node.WriteAsync(request);
+                },
+            }
+        );
         using Wire client = await server.ConnectAsync();
         string pops = string.Concat(Enumerable.Repeat("RPUSH k a\r\nBLPOP k 0\r\n", Count));
         await client.WriteAsync($"CLIENT REPLY OFF\r\n{pops}CLIENT REPLY ON\r\n");
@@ -489,6 +507,7 @@ public sealed class UnackedPopTests
         Eventually.TrueAsync(async () =>
         {
             time.FireAll(Tick);
+            time.FireAll(ClusterCalls.RetryPause);
 
             // A stop waits for the last pops, and their timers fire only here.
             return await server.UnackedPopsAsync() is []
