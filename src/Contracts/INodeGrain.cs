@@ -57,6 +57,13 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("Query")]
     Task<QueryResult> QueryAsync(CommandRequest request);
 
+    /// <summary>
+    /// Exchanges a chunk of a large command, see <see cref="ChunkedCalls"/>. The request is a
+    /// <see cref="CommandRequest"/>, and the reply is that of <see cref="WriteAsync"/> or <see cref="QueryAsync"/>.
+    /// </summary>
+    [Alias("ExchangeCommandChunk")]
+    Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk);
+
     /// <summary>Deletes the keys with a prefix.</summary>
     [Alias("Delete")]
     Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request);
@@ -123,9 +130,18 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     static readonly TimeSpan MaxMembersWait = TimeSpan.FromSeconds(2);
 }
 
+/// <summary>A node or a relay, as the target of <see cref="ITransport.CallInChunksAsync"/>.</summary>
+[Alias("diststore.IChunkedPeer")]
+public interface IChunkedPeer : IGrainWithStringKey, IPeer
+{
+    /// <summary>Exchanges a chunk of a call, see <see cref="ChunkedCalls"/>.</summary>
+    [Alias("ExchangeChunk"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<Chunk> ExchangeChunkAsync(Chunk chunk);
+}
+
 /// <summary>The grain of a node, as other nodes and the registry call it. Gateways may not call it.</summary>
 [Alias("diststore.IPeerGrain")]
-public interface IPeerGrain : IGrainWithStringKey, IPeer
+public interface IPeerGrain : IChunkedPeer
 {
     /// <summary>Adds the caller's new events to this node's event log.</summary>
     [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
@@ -143,4 +159,4 @@ public interface IPeerGrain : IGrainWithStringKey, IPeer
 /// Forwards calls to a node through a relay. The grain key contains the names of the relay and of the called node.
 /// </summary>
 [Alias("diststore.IRelayGrain")]
-public interface IRelayGrain : IGrainWithStringKey, IPeer;
+public interface IRelayGrain : IChunkedPeer;

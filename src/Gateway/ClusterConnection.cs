@@ -6,6 +6,7 @@ using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Http;
 using Orleans.Configuration;
 using Orleans.Messaging;
+using Orleans.Serialization;
 
 namespace Diststore.Gateway;
 
@@ -54,6 +55,7 @@ internal sealed partial class ClusterConnection(
             LogConnected();
 
             var grains = client.Services.GetRequiredService<IClusterClient>();
+            nodes.Serializer = client.Services.GetRequiredService<Serializer>();
             nodes.Connect(name => grains.GetGrain<INodeGrain>(name));
             var membershipWatcher = new MembershipWatcher(
                 nodes,

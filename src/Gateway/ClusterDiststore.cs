@@ -265,8 +265,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     {
         // A slow query must not get its node ejected, so it has the longer timeout.
         QueryResult? result = await ReadFromAnyNodeAsync(
-            grain => grain.QueryAsync(request),
-            timeout: NodePool.CallTimeout
+            grain => request.IsLarge ? CallInChunksAsync<QueryResult>(grain, request) : grain.QueryAsync(request),
+            timeout: request.IsLarge ? CallTimeouts.LargeCommand : NodePool.CallTimeout
         );
         return result ?? new QueryResult(Pipelines: null, NoNodeAnswersReason);
     }
@@ -361,7 +361,12 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
 
         long sentAt = _time.GetTimestamp();
-        WriteResult result = await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, request, cancellationToken));
+        WriteResult result = request is CommandRequest { IsLarge: true } large
+            ? await WriteToAnyNodeAsync(
+                grain => CallInChunksAsync<WriteResult>(grain, large),
+                CallTimeouts.LargeCommand
+            )
+            : await WriteToAnyNodeAsync(grain => SendWriteAsync(grain, request, cancellationToken));
         _localCache?.OnWritten(request, result, _time.GetElapsedTime(sentAt));
 
         // The write may have failed because the node is cut off from the primary. MembershipWatcher polls only a few
@@ -378,6 +383,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
         return result;
     }
+
+    private Task<TResult> CallInChunksAsync<TResult>(INodeGrain grain, CommandRequest request) =>
+        ChunkedCalls.CallAsync<TResult>(_nodes.Serializer!, grain.ExchangeCommandChunkAsync, request);
 
     // Orleans throws if a call is cancelled before the node has begun the call. This method turns that exception into a
     // result, because WriteToAnyNodeAsync would eject the node for an exception.
@@ -678,9 +686,12 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return lastResult;
     }
 
-    private ValueTask<WriteResult> WriteToAnyNodeAsync(Func<INodeGrain, Task<WriteResult>> write)
+    private ValueTask<WriteResult> WriteToAnyNodeAsync(
+        Func<INodeGrain, Task<WriteResult>> write,
+        TimeSpan? timeout = null
+    )
     {
-        return WriteToAnyNodeAsync(write, CreateFailure);
+        return WriteToAnyNodeAsync(write, CreateFailure, timeout);
 
         static WriteResult CreateFailure(WriteOutcome outcome, string node, string detail) =>
             new(outcome, Version: default, node, detail);
@@ -689,7 +700,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     // Tries another node only after a NodeNotFoundException, which means that nothing was sent.
     private async ValueTask<TResult> WriteToAnyNodeAsync<TResult>(
         Func<INodeGrain, Task<TResult>> write,
-        WriteFailureFactory<TResult> createFailure
+        WriteFailureFactory<TResult> createFailure,
+        TimeSpan? timeout = null
     )
     {
         // One attempt for each known node, and one more, because _nodes.All can change meanwhile.
@@ -702,7 +714,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
             try
             {
-                return await CallAsync(node, write, NodePool.CallTimeout);
+                return await CallAsync(node, write, timeout ?? NodePool.CallTimeout);
             }
             catch (NodeNotFoundException exception)
             {

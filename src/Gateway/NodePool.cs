@@ -1,5 +1,6 @@
 using Diststore.Contracts;
 using Diststore.Core.Model.Health;
+using Orleans.Serialization;
 
 namespace Diststore.Gateway;
 
@@ -46,6 +47,9 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     private long? _primaryReachedAt; // when a node last reported that it reaches the primary; guarded by _updateLock
     private uint _roundRobinCounter;
     private long _lastDeathAt; // when a node last died without an orderly stop; 0 if never
+
+    /// <summary>The serializer of the Orleans client. It is set before there are nodes.</summary>
+    public Serializer? Serializer { get; set; }
 
     /// <summary>All live nodes, ordered by name.</summary>
     public IReadOnlyList<ClusterNode> All => _nodes;

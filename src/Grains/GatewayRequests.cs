@@ -18,8 +18,9 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     private const int FingerprintBytes = 32; // a SHA-256
     private const int MaxGatewayNameLength = 255;
 
-    // The size of the largest request without its longest value. A key counts as an argument and as a string.
-    private const long MaxCommandBytes = 8 * Command.MaxBytes;
+    // A request can need this many times the limit for its arguments, besides its longest value. A key counts as an
+    // argument and as a string.
+    private const long SizeFactor = 8;
 
     // Far above any real time. The primary adds these times up, and the sum must not overflow.
     private static readonly TimeSpan MaxExpectedCost = TimeSpan.FromDays(1);
@@ -78,7 +79,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         bool isTooLarge = request is Transaction transaction
             ? transaction.Operations.Any(write => write.Value?.Length > maxValueBytes)
                 || transaction.Conditions.Any(condition => condition.Value?.Length > maxValueBytes)
-            : request.SizeBytes > maxValueBytes + MaxCommandBytes;
+            : request.SizeBytes > maxValueBytes + (SizeFactor * MaxArgumentBytes(request));
         return isTooLarge
             ? new WriteResult(
                 WriteOutcome.TooLarge,
@@ -88,6 +89,9 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             )
             : null;
     }
+
+    private static int MaxArgumentBytes(PrimaryRequest request) =>
+        request is CommandRequest { IsLarge: true } ? Command.MaxLargeBytes : Command.MaxBytes;
 
     private static void CheckContentType(string? contentType)
     {
@@ -221,9 +225,10 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             return false;
         }
 
-        Check([.. request.ListKeys()], Command.MaxKeys);
+        Check([.. request.ListKeys()], request.IsLarge ? Command.MaxLargeKeys : Command.MaxKeys);
         string[] confirmed = request.Confirmed ?? [];
         return request.IdempotencyToken is not { IsShortLived: false }
+            && request is { IsLarge: false } or { Pipelines: [[_]] }
             && request.ExpectedCost >= TimeSpan.Zero
             && request.ExpectedCost <= MaxExpectedCost
             && confirmed.Length <= Command.MaxKeys

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Diststore.Contracts;
 using Diststore.Core.Model.Protocol;
+using Orleans.Serialization;
 
 namespace Diststore.Grains;
 
@@ -15,7 +16,12 @@ public interface IDatagrams
 }
 
 /// <summary>Implements <see cref="ITransport"/> with grain calls and the datagrams of the silo.</summary>
-public sealed class GrainTransport(IGrainFactory grains, ClusterMembers members, IDatagrams datagrams) : ITransport
+public sealed class GrainTransport(
+    IGrainFactory grains,
+    ClusterMembers members,
+    IDatagrams datagrams,
+    Serializer serializer
+) : ITransport
 {
     private readonly ConcurrentDictionary<string, IPeer> _peers = new(); // one for each node seen
 
@@ -39,6 +45,10 @@ public sealed class GrainTransport(IGrainFactory grains, ClusterMembers members,
         ThrowIfNotLive(relay);
         return grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
     }
+
+    /// <inheritdoc/>
+    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) =>
+        ChunkedCalls.CallAsync<TReply>(serializer, ((IChunkedPeer)peer).ExchangeChunkAsync, request);
 
     /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => datagrams.Multicast(datagram);

@@ -10,6 +10,7 @@ using Diststore.Grains.Events;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;
+using Orleans.Serialization;
 
 namespace Diststore.Grains;
 
@@ -29,9 +30,15 @@ internal sealed class NodeGrain(
     ClusterMonitor monitor,
     IClusterStats stats,
     EventLog eventLog,
-    ClusterEvents clusterEvents
+    ClusterEvents clusterEvents,
+    Serializer serializer,
+    TimeProvider time
 ) : Grain, INodeGrain, IPeerGrain, IStatsGrain
 {
+    // Separate, so that gateways cannot use up the room for the batches of the primary.
+    private readonly ChunkedCalls _gatewayCalls = new(serializer, time);
+    private readonly ChunkedCalls _peerCalls = new(serializer, time);
+
     public Task<ReadResult?[]> TryGetManyAsync(string[] keys)
     {
         GatewayRequests.Check(keys, BatchLimits.MaxRequests);
@@ -82,6 +89,21 @@ internal sealed class NodeGrain(
             ? new QueryResult(Pipelines: null, refusal.Detail)
             : await ServingNode().QueryAsync(request);
     }
+
+    public Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk) =>
+        _gatewayCalls.ExchangeAsync(chunk, async request => request switch
+            {
+                CommandRequest { IdempotencyToken: null } query => await QueryAsync(query),
+                _ => await WriteAsync((CommandRequest)request, CancellationToken.None),
+            });
+
+    public Task<Chunk> ExchangeChunkAsync(Chunk chunk) =>
+        _peerCalls.ExchangeAsync(chunk, async request => request switch
+            {
+                WriteRequest write => await node.WriteOnPrimaryAsync(write),
+                CommandRequest query => await node.QueryOnPrimaryAsync(query),
+                _ => await node.ReplicateAsync((ReplicateRequest)request),
+            });
 
     public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => node.QueryOnPrimaryAsync(request);
 

@@ -36,6 +36,8 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
         Target.WriteOnPrimaryAsync(request, cancellationToken);
 
+    public Task<Chunk> ExchangeChunkAsync(Chunk chunk) => ((IChunkedPeer)Target).ExchangeChunkAsync(chunk);
+
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         Target.DeletePrefixPageAsync(request);
 

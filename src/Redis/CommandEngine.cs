@@ -43,7 +43,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         _threadReply ??= new RespWriter();
         RespWriter reply = _threadReply;
         reply.Protocol = client?.Protocol ?? 2;
-        reply.MaxBytes = Math.Max(RespWriter.MaxReplyBytes, 2 * keys.MaxValueBytes);
+        reply.MaxBytes = Math.Max(keys.Limits.WrittenBytes, 2 * keys.MaxValueBytes);
         try
         {
             ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);
@@ -56,7 +56,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         catch (WorkLimitException limit)
         {
             string subject = client?.QueuedCommands is null ? "ERR the command" : "EXECABORT the transaction";
-            return ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}");
+            string setting = keys.Limits.IsLarge && limit.Setting is not null ? $" ({limit.Setting})" : "";
+            CommandResult error = ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}{setting}");
+            return error with { IsOverLimit = limit.Setting is not null };
         }
         catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
         {

@@ -11,17 +11,18 @@ namespace Diststore.Redis;
 /// Exits the process, with this reason. Nothing else can stop a thread that is stuck. Null for queries, which hold up
 /// no write.
 /// </param>
-public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = null) : ICommandThread
+/// <param name="stuckTime">
+/// The time without progress after which an evaluation is stuck. It must be well above the time limit of large
+/// commands. Otherwise a loop that is only slow would end a master.
+/// </param>
+public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = null, TimeSpan stuckTime = default)
+    : ICommandThread
 {
-    // A thread that uses no processor time may only wait for a core on a busy machine. It counts as stuck after this
-    // many checks without progress, which is 10 s. A pause of the whole process counts as one check.
-    private const int MaxChecksWithoutProgress = 100;
-
     // The interpreter and its libraries nest their calls.
     private const int StackBytes = 16 << 20;
 
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan MaxProcessorTimeWithoutProgress = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MaxHandOverTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MaxIdleTime = TimeSpan.FromSeconds(10);
 
     [ThreadStatic]
@@ -31,7 +32,7 @@ public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = n
     private bool _isRunning; // guarded by _queue
 
     /// <inheritdoc/>
-    public async Task RunAsync(Action evaluate, CommandClock clock)
+    public async Task RunAsync(Action evaluate, CommandClock clock, Func<Task>? handOver = null)
     {
         ArgumentNullException.ThrowIfNull(clock);
         var evaluation = new Task(
@@ -44,44 +45,38 @@ public sealed class CommandThread(TimeProvider time, Action<string>? onStuck = n
             TaskCreationOptions.RunContinuationsAsynchronously
         );
         Enqueue(evaluation);
-        if (onStuck is not null)
+        if (onStuck is not null && !await MakesProgressAsync(evaluation, clock))
         {
-            await WatchAsync(evaluation, clock);
+            await (handOver?.Invoke() ?? Task.CompletedTask).WaitAsync(MaxHandOverTime, time).IgnoreFailure();
+            onStuck("A Redis command or script is stuck. This node exits, so that the other master takes over.");
         }
 
         await evaluation;
     }
 
-    // Returns when the evaluation has ended.
-    private async Task WatchAsync(Task evaluation, CommandClock clock)
+    // Returns true when the evaluation has ended, or false if it is stuck. A pause of the whole process counts as one
+    // check.
+    private async Task<bool> MakesProgressAsync(Task evaluation, CommandClock clock)
     {
         int progress = 0;
         int checksWithoutProgress = 0;
-        TimeSpan processorTimeAtProgress = TimeSpan.Zero;
-        while (true)
+        while (checksWithoutProgress * CheckPeriod <= stuckTime)
         {
             await evaluation.WaitAsync(CheckPeriod, time).IgnoreFailure();
             if (evaluation.IsCompleted)
             {
-                return;
+                return true;
             }
 
-            TimeSpan processorTime = clock.ProcessorTime?.Invoke() ?? TimeSpan.Zero;
             checksWithoutProgress++;
-            bool hasJustBegun = processorTimeAtProgress == TimeSpan.Zero && processorTime > TimeSpan.Zero;
-            if (hasJustBegun || clock.Progress != progress || clock.IsWaitingForDisk)
+            if (clock.Progress != progress || clock.IsWaitingForDisk)
             {
                 progress = clock.Progress;
                 checksWithoutProgress = 0;
-                processorTimeAtProgress = processorTime;
-            }
-
-            bool isSpinning = processorTime - processorTimeAtProgress >= MaxProcessorTimeWithoutProgress;
-            if (isSpinning || checksWithoutProgress >= MaxChecksWithoutProgress)
-            {
-                onStuck!("A Redis command or script is stuck. This node exits, so that the other master takes over.");
             }
         }
+
+        return false;
     }
 
     private void Enqueue(Task evaluation)

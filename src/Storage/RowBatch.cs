@@ -14,6 +14,8 @@ namespace Diststore.Storage;
 /// </summary>
 internal sealed class RowBatch : IDisposable
 {
+    private const int MaxReusedKeys = 1 << 16;
+
     private readonly RocksDatabase _rocksDb;
     private readonly WriteBatch _writeBatch = new();
     private readonly RowWriter _keyBuffer = new();
@@ -33,6 +35,12 @@ internal sealed class RowBatch : IDisposable
         _rocksDb = rocksDb;
         _changedMetadata = reusedMetadata;
         _changedMetadata.Clear();
+
+        // Otherwise each batch after a large command would clear a table of megabytes.
+        if (_changedMetadata.Capacity > MaxReusedKeys)
+        {
+            _changedMetadata.TrimExcess();
+        }
     }
 
     /// <summary>The total size in bytes of the keys and rows that were added so far.</summary>

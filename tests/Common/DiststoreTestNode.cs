@@ -66,7 +66,12 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             Name = Name,
             DataMaxBytes = quotaBytes,
             Commands = new CommandEngine(),
-            CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
+            LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
+            CommandThread = new CommandThread(
+                TimeProvider.System,
+                onStuck: Environment.FailFast,
+                stuckTime: Eventually.Timeout
+            ),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
         return StartAsync(settings, configure, time ?? TimeProvider.System, CancellationToken.None);

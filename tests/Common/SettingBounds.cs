@@ -15,6 +15,8 @@ internal static class SettingBounds
         ("Cluster:Port", "1", "65535"),
         ("Redis:Port", "0", "65535"),
         ("Redis:LocalCachePort", "0", "65535"),
+        ("Redis:MaxCommandTime", "00:00:00", "00:01:00"),
+        ("Redis:MaxCommandBytes", "16 MiB", "128 MiB"),
         ("Data:MaxBytes", "0", "9223372036854775807"),
         ("Data:LocalMaxBytes", "0", "9223372036854775807"),
         ("Data:CacheBytes", "1 MiB", "1024 GiB"),
@@ -39,7 +41,8 @@ internal static class SettingBounds
         ("Https:Port", "0", "65535"),
         ("LocalCache:MaxBytes", "0", "1024 GiB"),
         .. Silo.Where(static setting =>
-            setting.Name is "LocalCache:MaxStaleness" or "Redis:Port" or "Redis:LocalCachePort"
+            setting.Name is "LocalCache:MaxStaleness"
+            || setting.Name.StartsWith("Redis:", StringComparison.Ordinal)
             || setting.Name.StartsWith("Limits:", StringComparison.Ordinal)
         ),
     ];

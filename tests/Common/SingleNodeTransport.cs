@@ -26,6 +26,8 @@ public class SingleNodeTransport : ITransport, IViewStorage
 
     public IPeer Peer(string node) => Node!;
 
+    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+
     public IPeer PeerThrough(string relay, string node) => throw new NodeNotFoundException("There is only one node.");
 
     public void Multicast(ReadOnlySpan<byte> datagram) { }

@@ -53,6 +53,23 @@ public sealed class CacheAdmissionTests
     }
 
     [Fact]
+    public void After_a_write_of_unknown_keys_nothing_older_is_kept_until_a_poll_has_reached_it()
+    {
+        var write = new LogPosition(3, 20_000);
+        Assert.True(_admission.TryAdd(Value(3, 7), Timeline, new LogPosition(3, 10), timeToLive: null));
+
+        _admission.OnUnknownChanges(write);
+
+        Assert.False(_cache.TryGet("key", out _, out _));
+        Assert.False(_admission.TryAdd(Value(3, 7), Timeline, new LogPosition(3, 10), timeToLive: null));
+        _admission.Advance(
+            new InvalidationPage(Timeline, [], write, IsComplete: true, RequiresReset: true, TimeSpan.Zero)
+        );
+        Assert.False(_admission.TryAdd(Value(3, 7), Timeline, new LogPosition(3, 10), timeToLive: null));
+        Assert.True(_admission.TryAdd(Value(3, 7), Timeline, write, timeToLive: null));
+    }
+
+    [Fact]
     public void Nothing_is_kept_before_the_first_response()
     {
         var none = new CacheAdmission(_cache);

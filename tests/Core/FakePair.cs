@@ -51,6 +51,8 @@ internal sealed class FakePair : ITransport
 
     public IRegistry Registry { get; }
 
+    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+
     public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
 
     public IPeer Peer(string node)

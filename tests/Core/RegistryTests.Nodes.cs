@@ -142,6 +142,8 @@ public sealed partial class RegistryTests
             return View;
         }
 
+        public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+
         public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
 
         public IPeer Peer(string node)

@@ -173,6 +173,8 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
         public IRegistry Registry => throw new NotSupportedException();
 
+        public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+
         public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
 
         public IPeer Peer(string node) => throw new NotSupportedException();

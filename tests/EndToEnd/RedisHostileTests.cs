@@ -63,6 +63,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         [
             $"Redis:Port={_port}",
             "Redis:AllowFlush=true",
+            "Redis:MaxCommandTime=00:00:00", // a large command may hold up the other clients
             $"Limits:MaxClientMemory={ClientMemoryMiB} MiB",
             $"Data:CacheBytes={CacheMiB} MiB",
             $"LocalCache:MaxBytes={CacheMiB} MiB",

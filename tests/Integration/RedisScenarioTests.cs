@@ -75,6 +75,34 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Empty(types.Where(static type => type.IsSubclassOf(typeof(Command))).Except(_arrived));
     }
 
+    [Fact]
+    public async Task Large_commands_travel_in_chunks_through_each_node_and_leave_no_stale_cached_entry()
+    {
+        var settings = new NodeSettings
+        {
+            Name = "",
+            LargeLimits = CommandLimits.Large(Eventually.Timeout, bytes: 128 << 20),
+            CommandThread = new CommandThread(TimeProvider.System),
+            NewQueryThread = static () => new CommandThread(TimeProvider.System),
+        };
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 3, settings);
+        await using TestGateway gateway = await TestGateway.StartAsync(nodes);
+        await Eventually.TrueAsync(async () => (await gateway.PostAsync("/", "k0", "old")).Status == 200);
+        await nodes.TwoMastersAsync();
+        using Wire redis = await Wire.ConnectAsync(gateway.RedisPort);
+        string[] keys = [.. Enumerable.Range(0, Command.MaxKeys + 1).Select(static i => $"k{i}")];
+
+        // The gateway uses the nodes in turn.
+        foreach (string value in "abc".Select(static letter => new string(letter, 500)))
+        {
+            Assert.Equal(200, (await gateway.GetAsync("/v1/kv/k0")).Status);
+            Assert.Equal("+OK", await redis.AskAsync($"MSET {string.Join(' ', keys.Select(key => $"{key} {value}"))}"));
+            Assert.Equal(new Response(200, value), await gateway.GetAsync("/v1/kv/k0"));
+            string values = await redis.AskAsync($"MGET {string.Join(' ', keys)}");
+            Assert.True(values == $"[{string.Join(' ', keys.Select(_ => value))}]", values[..50]);
+        }
+    }
+
     private Task RecordAsync(IIncomingGrainCallContext call)
     {
         if (call.Request.GetArgumentCount() > 0 && call.Request.GetArgument(0) is CommandRequest request)

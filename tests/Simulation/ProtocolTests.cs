@@ -206,6 +206,37 @@ public sealed class ProtocolTests
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
+    public void Large_commands_cause_no_failover_and_no_unknown_outcome(int from, int to) =>
+        Parallel.For(from, to, static seed =>
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, HasLargeCommands = true });
+            int views = cluster.RunLargeCommands(FaultDuration, hasFaults: false);
+            SimCollectionClients clients = cluster.CollectionClients;
+            Assert.True(
+                views == 0
+                    && cluster.Clients.UnknownWrites == 0
+                    && clients is { UnknownOutcomes: 0, LargeTransactions: > 1 },
+                $"seed {seed}: {views} views, {cluster.Clients.UnknownWrites} and {clients.UnknownOutcomes} unknown outcomes, {clients.LargeTransactions} large commands"
+            );
+        });
+
+    [Theory]
+    [MemberData(nameof(SeedRanges))]
+    public void A_large_command_takes_effect_once_or_not_at_all_under_random_faults(int from, int to)
+    {
+        int done = 0;
+        Parallel.For(from, to, seed =>
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, HasLargeCommands = true });
+            cluster.RunLargeCommands(FaultDuration, hasFaults: true);
+            Interlocked.Add(ref done, cluster.CollectionClients.LargeTransactions);
+        });
+
+        Assert.True(done > 0, "no large command was done");
+    }
+
+    [Theory]
+    [MemberData(nameof(SeedRanges))]
     public void No_transfer_is_done_again_after_a_long_pause(int from, int to)
     {
         int lateAttempts = 0;

@@ -6,6 +6,7 @@ namespace Diststore.Simulation;
 internal sealed partial class SimCluster
 {
     private static readonly TimeSpan TaskTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan LargeCommandsTime = TimeSpan.FromSeconds(30); // for those that still wait
 
     /// <summary>The numbers of trees that had pages, of those that were dropped, and of other tasks.</summary>
     public (int Paged, int Dropped, int Cut, int Indexes) Trees
@@ -25,6 +26,32 @@ internal sealed partial class SimCluster
         CollectionClients.Start(0);
         CollectionClients.Start(1);
         Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, bankClients: 0);
+    }
+
+    /// <summary>
+    /// Runs clients of collections that send many large commands, half of the time under random faults if so asked.
+    /// Returns the number of views that were created after the two masters were in sync.
+    /// </summary>
+    public int RunLargeCommands(TimeSpan duration, bool hasFaults)
+    {
+        Clients.Start(0);
+        RunFor(TaskTime);
+        int viewsBefore = Views;
+        CollectionClients.SendsLargeCommands = true;
+        CollectionClients.Start(0);
+        CollectionClients.Start(1);
+        if (hasFaults)
+        {
+            _faults.Start(until: _pump.Elapsed + duration);
+        }
+
+        RunFor(duration);
+        _faults.Heal();
+        RunFor(Recovery);
+        CollectionClients.IsStopped = true;
+        RunFor(LargeCommandsTime);
+        Run(_pump.Elapsed, clients: 0, localClients: 0, gatewayClients: 0, bankClients: 0, randomFaults: false);
+        return Views - viewsBefore;
     }
 
     // Comes after all other checks, because it lets keys expire.

@@ -50,6 +50,7 @@ internal sealed partial class SimCluster
 
     private readonly ILogger _log;
     private readonly string[] _registryNames;
+
     private readonly IReadOnlyCollection<string> _ineligible;
 
     public SimCluster(int seed, SimOptions? options = null)
@@ -57,6 +58,7 @@ internal sealed partial class SimCluster
         options ??= new SimOptions();
         _registryNames = RegistryNames[..options.Registries];
         _ineligible = options.Ineligible;
+
         _applied = new AppliedLog(versionsAreUnique: options.Restores);
         _pump = new Pump(seed);
         ILoggerFactory logs = TraceLog.Open($"cluster-{seed}", () => _pump.Elapsed, options.OnLogged);
@@ -84,7 +86,13 @@ internal sealed partial class SimCluster
         var unackedPops = new SimUnackedPops(new CommandEngine(SimCollectionClients.PageBytes), _applied);
         QueryClients = new SimQueryClients(_pump, Nodes, RedisClients, _history);
         Queries = new SimQueryCounter(unackedPops, _applied);
-        _settings = _settings with { Commands = Queries };
+        _settings = _settings with
+        {
+            Commands = Queries,
+            LargeLimits = options.HasLargeCommands
+                ? CommandLimits.Large(SimRedisClients.MaxCommandTime, bytes: 128 << 20)
+                : null,
+        };
         QueueClients = new SimQueueClients(_pump, Nodes, unackedPops, _viewLog);
 
         // Watch all keys, the expiring ones, and the others without their values.

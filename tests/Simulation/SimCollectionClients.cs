@@ -38,6 +38,15 @@ internal sealed class SimCollectionClients(Pump pump, IReadOnlyList<SimNode> nod
 
     public bool IsStopped { get; set; }
 
+    /// <summary>True if the nodes accept large commands. The clients then send many.</summary>
+    public bool SendsLargeCommands { get; set; }
+
+    /// <summary>The transactions that were done at their second attempt.</summary>
+    public int LargeTransactions { get; private set; }
+
+    /// <summary>The commands that have ended with an unknown outcome.</summary>
+    public int UnknownOutcomes { get; private set; }
+
     /// <summary>The jobs that clients have received.</summary>
     public int PoppedJobs => _popped.Count;
 
@@ -94,7 +103,8 @@ internal sealed class SimCollectionClients(Pump pump, IReadOnlyList<SimNode> nod
             < 33 => PopAsync(node),
             < 41 => MoveByScriptAsync(node),
             < 45 => PushBesideFailingPartAsync(node),
-            < 47 => PushInTooLargeTransactionAsync(node),
+            < 47 => PushInLargeTransactionAsync(node),
+            < 65 when SendsLargeCommands => PushInLargeTransactionAsync(node),
             < 51 => WriteByHttpAsync(node),
             _ => SendAsync(node, ["-WRONGTYPE"], [NextChange()]),
         };
@@ -221,18 +231,29 @@ internal sealed class SimCollectionClients(Pump pump, IReadOnlyList<SimNode> nod
         FailedTransactions += error == "-ERR" ? 1 : 0;
     }
 
-    // The copies exceed the limit of written bytes, so the jobs must never appear.
-    private async Task PushInTooLargeTransactionAsync(Node node)
+    // The copies exceed the normal limit of written bytes. Without large commands, the jobs must never appear.
+    private async Task PushInLargeTransactionAsync(Node node)
     {
         const int ValueBytes = SimRedisClients.MaxValueBytes;
+        int copies = (int)(CommandLimits.Normal.WrittenBytes / ValueBytes);
+        string[] jobs = NewJobs();
         string[] commands =
         [
             "MULTI",
-            $"RPUSH {Queues[0]} {string.Join(' ', NewJobs())}",
+            $"RPUSH {Queues[0]} {string.Join(' ', jobs)}",
             $"SETRANGE large {ValueBytes - 1} x",
-            .. Enumerable.Range(0, KeySpace.MaxWrittenBytes / ValueBytes).Select(static i => $"COPY large large-{i}"),
+            .. Enumerable.Range(0, copies).Select(static i => $"COPY large large-{i} REPLACE"),
             "EXEC",
         ];
+        if (SendsLargeCommands)
+        {
+            _mayBePushed.UnionWith(jobs);
+            string? failure = ErrorOf(await SendAsync(node, [], commands));
+            RecordPush(jobs, failure);
+            LargeTransactions += failure is null ? 1 : 0;
+            return;
+        }
+
         string? error = ErrorOf(await SendAsync(node, ["-EXECABORT"], commands));
         pump.Require(error is not null, "a transaction has written more than its limit");
         FailedTransactions += error == "-EXECABORT" ? 1 : 0;
@@ -247,6 +268,7 @@ internal sealed class SimCollectionClients(Pump pump, IReadOnlyList<SimNode> nod
     {
         string[] replies = await redis.SendOnceAsync(node, commands, maxValueBytes);
         string? error = ErrorOf(replies);
+        UnknownOutcomes += error == "-UNKNOWN" ? 1 : 0;
         bool isExpected = error is null or "-LOADING" or "-UNKNOWN" || expectedErrors.Contains(error);
         pump.Require(
             isExpected || replies is ["-ERR no such key"],

@@ -14,7 +14,7 @@ internal sealed class SimCommandThread(Pump pump, TimeProvider time, int maxShor
     /// <summary>True if a few evaluations take as long as a bad script.</summary>
     public bool HasLongDelays { get; set; } = true;
 
-    public async Task RunAsync(Action evaluate, CommandClock clock)
+    public async Task RunAsync(Action evaluate, CommandClock clock, Func<Task>? handOver = null)
     {
         await DelayAsync();
         evaluate();

@@ -21,6 +21,9 @@ internal sealed record SimOptions
     /// <summary>True to roll back the disk of a master once.</summary>
     public bool RollsBackDisk { get; init; }
 
+    /// <summary>True if commands get a second attempt with higher limits.</summary>
+    public bool HasLargeCommands { get; init; }
+
     /// <summary>The maximum deviation of the rate of a node's clock from virtual time.</summary>
     public double MaxDrift { get; init; } = SimClock.MaxDrift;
 

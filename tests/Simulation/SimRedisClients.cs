@@ -18,6 +18,9 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     /// <summary>The usual limit for the length of a value, in bytes.</summary>
     public const int MaxValueBytes = 1 << 20;
 
+    /// <summary>The time limit of large commands.</summary>
+    public static readonly TimeSpan MaxCommandTime = TimeSpan.FromSeconds(15);
+
     private const int MaxAmount = 9999;
     private const int MaxPauseMilliseconds = 300;
     private const int MaxSessionsAtOnce = 3;
@@ -71,7 +74,10 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     public Task<string[]> SendOnceAsync(Node node, string[] commands, int maxValueBytes = MaxValueBytes)
     {
         var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
-        var services = new RedisServices(node, clock, pump.Random, NullLogger.Instance, maxValueBytes);
+        var services = new RedisServices(node, clock, pump.Random, NullLogger.Instance, maxValueBytes)
+        {
+            MaxWaitForLarge = MaxCommandTime,
+        };
         return SendAsync(new SimClient(services), commands);
     }
 

@@ -23,6 +23,10 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     private const double CacheMissRate = 0.25;
 
+    // A batch of this size needs most of its allowance.
+    private const int SlowBytes = 4 << 20;
+    private const int MillisecondsForSlowBytes = 800;
+
     private Task _tail = Task.CompletedTask;
     private StoreFailedException? _failure;
 
@@ -74,7 +78,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         });
 
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
-        EnqueueAsync(store => store.AppendAsync(epoch, batch));
+        EnqueueAsync(store => store.AppendAsync(epoch, batch), bytes: batch.CountBytes());
 
     public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
         EnqueueAsync(store => store.ReconcileLogAsync(epoch, epochs, end));
@@ -88,7 +92,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
                 disk.RecordApplied(pending.Where(batch => !store.State.Pending.Contains(batch)));
                 return state;
             },
-            synced: false
+            synced: false,
+            State.Pending.Where(batch => batch.Last <= commit).Sum(static batch => batch.CountBytes())
         );
 
     public async ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
@@ -183,7 +188,11 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    private async ValueTask<T> EnqueueAsync<T>(Func<MemoryStore, ValueTask<T>> operation, bool synced = true)
+    private async ValueTask<T> EnqueueAsync<T>(
+        Func<MemoryStore, ValueTask<T>> operation,
+        bool synced = true,
+        long bytes = 0
+    )
     {
         var completion = new TaskCompletionSource();
         Task previous = _tail;
@@ -193,6 +202,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         {
             double milliseconds =
                 pump.Random.NextDouble() < 0.95 ? pump.Random.NextDouble() * 2 : pump.Random.NextDouble() * 30;
+            milliseconds += bytes / SlowBytes * MillisecondsForSlowBytes;
             await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), time);
             bool fails = _failure is null && pump.Random.NextDouble() < WriteErrorRate;
             T? result = default;

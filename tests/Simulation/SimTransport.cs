@@ -1,3 +1,4 @@
+using System.Globalization;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -21,6 +22,9 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
         network.Members.Contains(relay)
             ? new SimPeer(network, self, node, relay)
             : throw new NodeNotFoundException($"no live node is named {relay}");
+
+    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) =>
+        ((SimPeer)peer).CallInChunksAsync<TReply>(request);
 
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
@@ -147,6 +151,41 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     public Task<ReadResult> GetLocalAsync(string key) => CallAsync(p => p.GetLocalAsync(key));
 
     public Task<KeysResult> GetKeysAsync(string? after) => CallAsync(p => p.GetKeysAsync(after));
+
+    /// <summary>Starts a call and polls for its reply. A lost message or a restart of the node ends the call.</summary>
+    public async Task<TReply> CallInChunksAsync<TReply>(object request)
+    {
+        var clock = new SimClock(self.Pump, self.Scheduler, 1, TimeSpan.Zero);
+        var timeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
+        (IPeer callee, Task reply) = await CallAsync(p => Task.FromResult((p, Start(p, request))))
+            .WaitAsync(timeout, clock);
+        try
+        {
+            while (
+                !await CallAsync(p =>
+                        Task.FromResult(p == callee ? reply.IsCompleted : throw new KeyNotFoundException())
+                    )
+                    .WaitAsync(timeout, clock)
+            )
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(100), clock);
+            }
+        }
+        catch (NodeNotFoundException exception)
+        {
+            throw new IOException("the node has left after it had the whole request", exception);
+        }
+
+        return await (Task<TReply>)reply;
+    }
+
+    private static Task Start(IPeer callee, object request) =>
+        request switch
+        {
+            WriteRequest write => callee.WriteOnPrimaryAsync(write),
+            CommandRequest query => callee.QueryOnPrimaryAsync(query),
+            _ => callee.ReplicateAsync((ReplicateRequest)request),
+        };
 
     private Task<T> CallAsync<T>(Func<IPeer, Task<T>> call) =>
         relay is null

@@ -25,6 +25,7 @@ internal sealed class CacheAdmission(CacheTable table)
     private readonly Queue<ChangedKey> _changes = new();
     private readonly Queue<DeletedKeys> _deletes = new();
     private long _remembersAllAfterSequence; // _changes has every change with a higher sequence
+    private LogPosition _unknownChangesThrough; // see OnUnknownChanges
 
     /// <summary>All changes through this position are known; <see langword="null"/> if none are.</summary>
     public LogPosition? CompleteThrough { get; private set; }
@@ -64,6 +65,11 @@ internal sealed class CacheAdmission(CacheTable table)
             return true;
         }
 
+        if (entry.Version < _unknownChangesThrough && (CompleteThrough ?? LogPosition.Zero) < _unknownChangesThrough)
+        {
+            return true;
+        }
+
         return _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Contains(entry.Key));
     }
 
@@ -83,6 +89,19 @@ internal sealed class CacheAdmission(CacheTable table)
 
         _latestVersions[change.Key] = change.Version;
         _changes.Enqueue(change);
+    }
+
+    /// <summary>
+    /// Records a write that may have changed any key. Removes all entries, and rejects older ones until a poll has
+    /// reached that write.
+    /// </summary>
+    public void OnUnknownChanges(LogPosition write)
+    {
+        table.Clear();
+        if (write > _unknownChangesThrough)
+        {
+            _unknownChangesThrough = write;
+        }
     }
 
     /// <summary>

@@ -181,6 +181,14 @@ internal sealed class LocalCache
 
         if (request is not Transaction transaction)
         {
+            if (Array.Exists(result.Pipelines!, static pipeline => pipeline.HasManyKeys))
+            {
+                lock (_lock)
+                {
+                    _admission.OnUnknownChanges(result.Version);
+                }
+            }
+
             foreach (KeyVersion newest in result.Pipelines!.SelectMany(static pipeline => pipeline.Versions))
             {
                 OnChanged(new ChangedKey(newest.Key, newest.Version));

@@ -30,6 +30,9 @@ internal sealed class NodeContext
     private IReadOnlyList<string>? _lastMembers;
     private volatile Relay? _relay;
 
+    private long _allowanceBeganAt;
+    private TimeSpan _allowance;
+
     /// <summary>The pause between two attempts to reach another node or the registry.</summary>
     public static TimeSpan RetryPause { get; } = TimeSpan.FromMilliseconds(50);
 
@@ -78,6 +81,20 @@ internal sealed class NodeContext
     {
         get => _relay;
         set => _relay = value;
+    }
+
+    /// <summary>True while the store may be busy with a large batch, so that a delay is no sign of a failure.</summary>
+    public bool HasAllowance => _allowance > TimeSpan.Zero && TimeSince(_allowanceBeganAt) < _allowance;
+
+    /// <summary>Begins the allowance of a batch that the store is about to append or to apply.</summary>
+    public void BeginAllowance(Batch batch)
+    {
+        TimeSpan allowance = Settings.AllowanceFor(batch);
+        if (allowance > TimeSpan.Zero && allowance > _allowance - TimeSince(_allowanceBeganAt))
+        {
+            _allowanceBeganAt = Timestamp;
+            _allowance = allowance;
+        }
     }
 
     /// <summary>

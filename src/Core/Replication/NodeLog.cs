@@ -193,4 +193,11 @@ internal static partial class NodeLog
 
     [LoggerMessage(61, LogLevel.Information, "The store has room for all writes again")]
     public static partial void StoreHasRoom(this ILogger log);
+
+    [LoggerMessage(
+        63,
+        LogLevel.Warning,
+        "A large command has held up all writes for {Time}; SLOWLOG names it. The next one may begin after {Pause}"
+    )]
+    public static partial void LargeWriteEnded(this ILogger log, TimeSpan time, TimeSpan pause);
 }

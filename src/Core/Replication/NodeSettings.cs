@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Replication;
 
@@ -101,6 +102,9 @@ public sealed record NodeSettings
     /// </summary>
     public ICommandEngine? Commands { get; init; }
 
+    /// <summary>The limits of large commands; null to refuse them.</summary>
+    public CommandLimits? LargeLimits { get; init; }
+
     /// <summary>Evaluates the batches whose commands may be slow. If null, the node's scheduler does that.</summary>
     public ICommandThread? CommandThread { get; init; }
 
@@ -140,4 +144,10 @@ public sealed record NodeSettings
     /// datagrams that are signed with any of them.
     /// </summary>
     public IReadOnlyList<ReadOnlyMemory<byte>> ClusterKeys { get; init; } = [];
+
+    /// <summary>
+    /// Returns the <em>allowance</em> of a batch: the additional time that a healthy store may need to append or to
+    /// apply it. That is one <see cref="ReplyTimeout"/> for each full 4 MiB.
+    /// </summary>
+    internal TimeSpan AllowanceFor(Batch batch) => ReplyTimeout * (batch.CountBytes() >> 22);
 }

@@ -42,7 +42,10 @@ internal sealed class StreamClaim(CommandContext context)
 
         // Saving would fail too, but only after all the copies of the names were in memory.
         long nameBytes = (long)(optionsAt - FirstIdAt) * (group.Name.Length + context[3].Length);
-        CommandContext.Require(nameBytes <= KeySpace.MaxWrittenBytes, "ERR too many IDs for names of this length");
+        CommandContext.Require(
+            nameBytes <= context.Keys.Limits.WrittenBytes,
+            "ERR too many IDs for names of this length"
+        );
         ReadOptions(group, optionsAt);
         for (int i = FirstIdAt; i < optionsAt; i++)
         {

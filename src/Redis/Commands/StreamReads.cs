@@ -14,7 +14,7 @@ internal sealed class StreamReads
     public const int MaxDeliveries = 10_000;
 
     /// <summary>The length of a reply beyond which each further stream returns only one entry, in bytes.</summary>
-    public const int SoftMaxReplyBytes = RespWriter.MaxReplyBytes / 4;
+    public const int SoftMaxReplyBytes = 4 << 20;
 
     private readonly CommandContext _context;
     private readonly Dictionary<string, int> _options;

@@ -14,9 +14,6 @@ internal sealed class RespWriter(int protocol = 2)
     /// </summary>
     public const int MaxKeptBytes = 16 * 1024;
 
-    /// <summary>The maximum length of the reply of a command, a script or a transaction, in bytes.</summary>
-    public const int MaxReplyBytes = 16 << 20;
-
     private const int LineEndBytes = 2;
     private const int MaxHeaderBytes = 1 + 20 + LineEndBytes; // the type, a 64-bit number and the line end
     private const int InitialBytes = 2 * MaxHeaderBytes;
@@ -82,7 +79,7 @@ internal sealed class RespWriter(int protocol = 2)
     {
         if ((long)Length + reply.Length > MaxBytes)
         {
-            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB");
+            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB", CommandLimits.BytesSetting);
         }
 
         _bytes.Write(reply);

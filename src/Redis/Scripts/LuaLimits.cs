@@ -15,17 +15,11 @@ namespace Diststore.Redis.Scripts;
 [SuppressMessage("Reliability", "CA1001", Justification = "The interpreter has a finalizer.")]
 internal sealed class LuaLimits
 {
-    /// <summary>The memory for a script's data and garbage, in bytes.</summary>
-    public const int MaxBytes = 64 << 20;
-
     /// <summary>
     /// The most keys in one table, apart from its array part. If a table grows, one instruction inserts all its keys
     /// again. A script can choose numbers that all collide then: 32,768 of them take 1.5 s.
     /// </summary>
     public const int MaxTableKeys = 1 << 14;
-
-    /// <summary>The time limit of a script, or of all scripts in a transaction.</summary>
-    public static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(200);
 
     // One instruction or call can read a whole string, at up to 15 ns for each byte. So strings have a limited length,
     // and the time is checked more often if a script has large blocks. A byte of a table or of the stack costs less.
@@ -48,6 +42,8 @@ internal sealed class LuaLimits
     private LuaHookFunction? _stoppingHook;
     private CommandClock? _clock;
     private TimeSpan _beganAt; // on _clock, as if the earlier scripts of a transaction were part of this one
+    private CommandLimits _limits = CommandLimits.Normal;
+    private bool _hasCalled; // true after the first redis.call of the script
     private long _bytesBefore;
     private int _instructionsBetweenChecks;
     private bool _isInLua;
@@ -74,21 +70,30 @@ internal sealed class LuaLimits
     }
 
     /// <summary>Starts measuring the time and the memory of a script.</summary>
-    public void Begin(CommandClock clock)
+    public void Begin(KeySpace keys)
     {
         _stoppingHook ??= Lua.Hook;
         _current = this;
-        _clock = clock;
-        _beganAt = clock.Read() - clock.ScriptTime;
+        _clock = keys.Clock;
+        _limits = keys.Limits;
+        _hasCalled = false;
+        _beganAt = _clock.Read() - _clock.ScriptTime;
         _bytesBefore = Bytes;
         CheckEvery(MaxInstructionsBetweenChecks);
     }
 
     /// <summary>
     /// Excludes the time of a command from the script's time. Otherwise a job queue could not move a thousand jobs on a
-    /// slow machine. <see cref="KeySpace.MaxTime"/> limits both together.
+    /// slow machine. <see cref="CommandLimits.Time"/> limits both together.
     /// </summary>
-    public void ExcludeTime(TimeSpan commandTime) => _beganAt += commandTime;
+    public void OnCalled(TimeSpan commandTime)
+    {
+        _hasCalled = true;
+        if (!_limits.IsLarge)
+        {
+            _beganAt += commandTime;
+        }
+    }
 
     public void End()
     {
@@ -167,9 +172,9 @@ internal sealed class LuaLimits
     {
         LuaType type = isNew ? (LuaType)formerSize : LuaType.None;
         long growth = isNew ? size : size - formerSize;
-        if (growth > 0 && Bytes + growth - _bytesBefore > MaxBytes)
+        if (growth > 0 && Bytes + growth - _bytesBefore > _limits.LuaBytes)
         {
-            StopAtLimit($"it needs more than {MaxBytes >> 20} MiB of memory");
+            StopAtLimit($"it needs more than {_limits.LuaBytes >> 20} MiB of memory", CommandLimits.BytesSetting);
         }
 
         // Small blocks are never refused, because each refusal collects all garbage.
@@ -226,13 +231,15 @@ internal sealed class LuaLimits
 
     private void CheckTime()
     {
-        if (_clock!.Read() - _beganAt > MaxTime)
+        if (_clock!.Read() - _beganAt > _limits.LuaTime)
         {
-            StopAtLimit($"it runs for more than {MaxTime.TotalMilliseconds} ms");
+            StopAtLimit($"it runs for more than {_limits.LuaTime.TotalMilliseconds} ms", CommandLimits.TimeSetting);
         }
     }
 
-    private void StopAtLimit(string reason) => Stop(new WorkLimitException(reason));
+    // A script without a call is not slow because of the data, so it gets no second attempt.
+    private void StopAtLimit(string reason, string? setting = null) =>
+        Stop(new WorkLimitException(reason, _hasCalled || _limits.IsLarge ? setting : null));
 
     // From now on, each instruction and each call fails. So pcall cannot keep the script running.
     private void Stop(Exception reason)

@@ -76,7 +76,7 @@ internal sealed class LuaSandbox
             return;
         }
 
-        _limits.Begin(context.Keys.Clock);
+        _limits.Begin(context.Keys);
         try
         {
             if (_bytesAfterCollection > MaxCompiledBytes)
@@ -112,7 +112,7 @@ internal sealed class LuaSandbox
         _keys = context.Keys;
         _redisCall = redisCall;
         _callReply.MaxBytes = context.Reply.MaxBytes;
-        _limits.Begin(context.Keys.Clock);
+        _limits.Begin(context.Keys);
         try
         {
             _lua.GetGlobal("run");
@@ -176,14 +176,14 @@ internal sealed class LuaSandbox
         TimeSpan beganAt = keys.Clock.Read();
         try
         {
-            _redisCall!(_values.ReadArguments(first: 2), _callReply);
+            _redisCall!(_values.ReadArguments(first: 2, keys.Limits.WrittenBytes), _callReply);
         }
         catch (CommandException error)
         {
             _callReply.Error(error.Message);
         }
 
-        _limits.ExcludeTime(keys.Clock.Read() - beganAt);
+        _limits.OnCalled(keys.Clock.Read() - beganAt);
         keys.CountWork(KeySpace.LookupWork + _callReply.Length);
         ReadOnlySpan<byte> reply = _callReply.Written.Span;
         bool isError = _callReply.Outcome == CommandStatus.Error;

@@ -28,7 +28,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
     }
 
     /// <summary>Returns the values from a position of the stack on, as a command.</summary>
-    public byte[][] ReadArguments(int first)
+    public byte[][] ReadArguments(int first, long maxBytes)
     {
         var arguments = new byte[lua.GetTop() - first + 1][];
         CommandContext.Require(
@@ -47,9 +47,12 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
 
             // A script can pass the same long string many times.
             bytes += arguments[i].Length + Command.ArgumentOverheadBytes;
-            if (bytes > KeySpace.MaxWrittenBytes)
+            if (bytes > maxBytes)
             {
-                throw new WorkLimitException($"a call has more than {KeySpace.MaxWrittenBytes >> 20} MiB of arguments");
+                throw new WorkLimitException(
+                    $"a call has more than {maxBytes >> 20} MiB of arguments",
+                    CommandLimits.BytesSetting
+                );
             }
         }
 

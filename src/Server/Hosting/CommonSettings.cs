@@ -169,6 +169,7 @@ public abstract record CommonSettings
         http.MaxConnections = Limits.MaxConnections;
         http.MaxClientMemory = Limits.MaxClientMemory.Bytes;
         http.MaxWatchers = Limits.MaxWatchers;
+        http.MaxCommandTime = Redis.MaxCommandTime.Value;
     }
 
     /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>

@@ -258,9 +258,13 @@ internal sealed class Dispatcher(Session session)
             keyCount += session.Watched.Count + (session.Multi?.KeyCount ?? 0);
         }
 
-        if (keyCount > Command.MaxKeys)
+        // WATCH needs a version for each key, and a blocking command a wait queue.
+        bool mayBeLarge =
+            !dataSpec.Has(SessionFlags.ControlsMulti) && (dataSpec.BlocksWith is null || session.Multi is not null);
+        int maxKeys = mayBeLarge ? Command.MaxLargeKeys : Command.MaxKeys;
+        if (keyCount > maxKeys)
         {
-            throw new CommandException($"ERR a command or a transaction may have at most {Command.MaxKeys} keys");
+            throw new CommandException($"ERR this command or its transaction may have at most {maxKeys} keys");
         }
 
         string? error = dataSpec.FindKeys(command.Arguments, database, prefix, out string[] keys);

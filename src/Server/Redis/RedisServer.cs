@@ -69,6 +69,7 @@ public static class RedisServer
         )
         {
             AllowsFlush = allowsFlush,
+            MaxWaitForLarge = 2 * services.GetRequiredService<ServerOptions>().MaxCommandTime,
             YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
             CountCommands = services.GetRequiredService<RedisInstruments>().CountCommands,

@@ -32,7 +32,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     private const char NoQuote = '\0';
 
     // A command with a value of the largest size needs room for its name, keys and options too.
-    private const int ExtraCommandBytes = 64 * 1024;
+    private const int MaxCommandBytes = Command.MaxLargeBytes + (64 * 1024);
 
     private readonly int _maxArgumentBytes = Math.Max(maxValueBytes, Command.MaxBytes);
 
@@ -53,8 +53,6 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
     /// <summary>True if a command has begun to arrive.</summary>
     public bool IsInCommand => _announcedArguments > 0 || _partialLine is not null;
-
-    private int MaxCommandBytes => _maxArgumentBytes + ExtraCommandBytes;
 
     private bool IsSkipping => _skipFailure is not null;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using System.Text;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication;
 using Diststore.Redis;
@@ -21,6 +22,9 @@ internal sealed record SiloSettings : CommonSettings
 
     private const string DataFolder = "data"; // relative to the working directory
     private const int FirstRedisPort = 6381; // the default of Redis:Port with --nodes
+
+    // A command is stuck if it makes no progress for this much longer than any command may take.
+    private static readonly TimeSpan StuckMargin = TimeSpan.FromSeconds(10);
 
     public override NodeClusterOptions Cluster { get; } = new();
 
@@ -133,7 +137,12 @@ internal sealed record SiloSettings : CommonSettings
             Version = ProductVersion.Text,
             RequiresToken = HasTokens,
             Commands = new CommandEngine(),
-            CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast),
+            LargeLimits = CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes),
+            CommandThread = new CommandThread(
+                TimeProvider.System,
+                onStuck: Environment.FailFast,
+                stuckTime: Redis.MaxCommandTime.Value + StuckMargin
+            ),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
             DataMaxBytes = Data.MaxBytes.Bytes,

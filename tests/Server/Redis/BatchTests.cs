@@ -216,14 +216,24 @@ public sealed class BatchTests
     }
 
     [Fact]
-    public async Task A_thread_without_progress_is_reported_as_stuck()
+    public async Task A_thread_without_progress_hands_the_role_over_and_is_then_reported_as_stuck()
     {
-        var stuck = new TaskCompletionSource<string>();
-        var thread = new CommandThread(TimeProvider.System, reason => stuck.TrySetResult(reason));
+        bool hasHandedOver = false;
+        var stuck = new TaskCompletionSource<bool>();
+        var thread = new CommandThread(
+            TimeProvider.System,
+            _ => stuck.TrySetResult(hasHandedOver),
+            stuckTime: TimeSpan.FromMilliseconds(200)
+        );
 
-        await thread.RunAsync(Spin, new CommandClock(_time));
+        await thread.RunAsync(Spin, new CommandClock(_time), async () =>
+        {
+            await Task.Yield();
+            hasHandedOver = true;
+        });
 
         Assert.True(stuck.Task.IsCompleted);
+        Assert.True(await stuck.Task);
 
         void Spin()
         {

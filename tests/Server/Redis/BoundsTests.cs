@@ -33,6 +33,7 @@ public sealed class BoundsTests
             "SETRANGE c 9999999999 x",
             $"SET c {Largest}x",
             $"MSET c {Largest} d {Largest}",
+            $"MGET{string.Concat(Enumerable.Repeat(" k", 10_001))}",
             $"DEL{string.Concat(Enumerable.Repeat(" k", 10_001))}"
         );
 
@@ -69,14 +70,14 @@ public sealed class BoundsTests
     }
 
     [Fact]
-    public async Task A_transaction_that_has_more_than_4_MiB_or_writes_more_than_16_MiB_does_nothing()
+    public async Task Without_large_commands_a_transaction_that_has_8_MiB_or_writes_more_than_16_MiB_does_nothing()
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        Assert.StartsWith(
-            "-EXECABORT",
-            (await client.SendAsync("MULTI", "SET a 1", $"SET b {Largest}", "EXEC"))[^1],
+        Assert.EndsWith(
+            "Redis:MaxCommandTime is zero",
+            (await client.SendAsync("MULTI", $"SET a {Largest}", $"SET b {Largest}", "EXEC"))[^1],
             StringComparison.Ordinal
         );
         string[] replies = await client.SendAsync(

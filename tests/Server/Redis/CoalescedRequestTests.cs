@@ -210,7 +210,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
         Task<string> quick = SendAsync("INCR quick");
 
         await _services
-            .Sender.WriteAsync([TestCommands.Parse("INCR slow")], expectedCost: KeySpace.MaxTime)
+            .Sender.WriteAsync([TestCommands.Parse("INCR slow")], expectedCost: CommandLimits.Normal.Time)
             .WaitAsync(Eventually.Timeout);
 
         Assert.Equal(["slow"], Assert.Single(_requests).ListKeys());

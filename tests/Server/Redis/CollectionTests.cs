@@ -166,7 +166,7 @@ public sealed class CollectionTests
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
         await client.AskAsync("RPUSH l job a job job");
-        for (int i = 0; i < (KeySpace.MaxReadBytes >> 20) + 4; i++)
+        for (int i = 0; i < (CommandLimits.Normal.ReadBytes >> 20) + 4; i++)
         {
             await client.AskAsync($"RPUSH l {large}");
         }
@@ -195,7 +195,7 @@ public sealed class CollectionTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
-        for (int i = 0; i < (KeySpace.MaxReadBytes >> 20) + 4; i++)
+        for (int i = 0; i < (CommandLimits.Normal.ReadBytes >> 20) + 4; i++)
         {
             await client.AskAsync($"SADD large {i}{large}");
         }

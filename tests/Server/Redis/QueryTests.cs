@@ -271,7 +271,7 @@ public sealed class QueryTests : IAsyncLifetime
 
         public void Open() => _gate?.TrySetResult();
 
-        public async Task RunAsync(Action evaluate, CommandClock clock)
+        public async Task RunAsync(Action evaluate, CommandClock clock, Func<Task>? handOver = null)
         {
             Arrived++;
             await (_gate?.Task ?? Task.CompletedTask);

@@ -148,7 +148,7 @@ public sealed class StreamTests
     [Fact]
     public async Task Workers_get_a_part_of_a_backlog_that_exceeds_the_limit_of_a_reply()
     {
-        const int Entries = (RespWriter.MaxReplyBytes >> 20) + 1;
+        const int Entries = 17; // of 1 MiB each, which is more than a normal reply may have
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);

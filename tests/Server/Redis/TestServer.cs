@@ -60,7 +60,7 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         {
             Name = Name,
             Commands = new CommandEngine(pageBytes),
-            CommandThread = new CommandThread(time, onStuck: Environment.FailFast),
+            CommandThread = new CommandThread(time, onStuck: Environment.FailFast, stuckTime: Eventually.Timeout),
             NewQueryThread = () => new CommandThread(time),
         };
         var log = new TestLog();

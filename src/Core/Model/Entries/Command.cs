@@ -9,13 +9,19 @@ namespace Diststore.Core.Model.Entries;
 public abstract record Command
 {
     /// <summary>
-    /// The limit in bytes for the arguments of a command. The primary also ends a batch when its commands have read,
-    /// written and replied this much.
+    /// The size in bytes above which the arguments make a command large. The primary also ends a batch when its
+    /// commands have read, written and replied this much.
     /// </summary>
     public const int MaxBytes = 4 << 20;
 
-    /// <summary>The maximum number of <see cref="AllKeys"/>.</summary>
+    /// <summary>The number of <see cref="AllKeys"/> above which a command is large.</summary>
     public const int MaxKeys = 10_000;
+
+    /// <summary>The limit in bytes for the arguments of a large command.</summary>
+    public const int MaxLargeBytes = 64 << 20;
+
+    /// <summary>The maximum number of <see cref="AllKeys"/> of a large command.</summary>
+    public const int MaxLargeKeys = 1_000_000;
 
     /// <summary>The approximate memory that an argument needs besides its content, in bytes.</summary>
     public const int ArgumentOverheadBytes = 32;
@@ -88,11 +94,15 @@ public enum CommandStatus
 /// <param name="OtherKeys">
 /// The keys that a script has changed without declaring them. A repeated request has none.
 /// </param>
+/// <param name="IsOverLimit">
+/// True if the error is a limit that is higher for large commands. Such a command ends its pipeline.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.commandresult")]
 public readonly record struct CommandResult(
     [property: Id(0)] CommandStatus Status,
     [property: Id(1)] byte[]? Reply,
     [property: Id(2)] bool MustKeep = false,
     [property: Id(3)] TimeSpan Time = default,
-    [property: Id(4)] string[]? OtherKeys = null
+    [property: Id(4)] string[]? OtherKeys = null,
+    [property: Id(5)] bool IsOverLimit = false
 );

@@ -2,8 +2,8 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>
 /// Measures the time of the command that is evaluated. Waits for the disk do not count. Neither does the longest time
-/// between two readings of this clock, because that may have been a garbage collection. One thread at a time, except
-/// for <see cref="Progress"/> and <see cref="IsWaitingForDisk"/>.
+/// between two readings of this clock, because that may have been a garbage collection. For a large command, all time
+/// counts. One thread at a time, except for <see cref="Progress"/> and <see cref="IsWaitingForDisk"/>.
 /// </summary>
 public sealed class CommandClock(TimeProvider time)
 {
@@ -16,6 +16,7 @@ public sealed class CommandClock(TimeProvider time)
     private TimeSpan _longestGap;
     private TimeSpan _correctedAt; // the value of _elapsed after the last correction
     private TimeSpan _processorTimeAtCorrection;
+    private long? _wallTimeBeganAt; // null unless all time counts
     private volatile int _progress;
     private volatile bool _isWaitingForDisk;
 
@@ -51,6 +52,11 @@ public sealed class CommandClock(TimeProvider time)
         TimeSpan gap = time.GetElapsedTime(_readAt, now);
         _readAt = now;
         _progress++;
+        if (_wallTimeBeganAt is { } beganAt)
+        {
+            return time.GetElapsedTime(beganAt, now);
+        }
+
         if (ProcessorTime is not null && _elapsed + gap - _correctedAt > CorrectionPeriod)
         {
             TimeSpan processorTime = ProcessorTime();
@@ -66,9 +72,10 @@ public sealed class CommandClock(TimeProvider time)
     }
 
     /// <summary>Restarts the clock for the next command.</summary>
-    internal void Restart()
+    internal void Restart(bool isWallTime = false)
     {
         _readAt = time.GetTimestamp();
+        _wallTimeBeganAt = isWallTime ? _readAt : null;
         _correctedAt -= _elapsed; // short commands share one correction
         _elapsed = TimeSpan.Zero;
         _longestGap = TimeSpan.Zero;

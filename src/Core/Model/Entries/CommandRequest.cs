@@ -17,13 +17,15 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Confirmed">
 /// The <see cref="IdempotencyToken.Key"/> of each earlier request whose results the sender has received.
 /// </param>
+/// <param name="IsLarge">True for a large command, see <see cref="CommandLimits"/>. It is alone in its request.</param>
 [GenerateSerializer, Immutable, Alias("diststore.commandrequest")]
 public sealed record CommandRequest(
     [property: Id(0)] Command[][] Pipelines,
     [property: Id(1)] IdempotencyToken? IdempotencyToken = null,
     [property: Id(2)] long MaxBytes = Command.MaxBytes,
     [property: Id(3)] TimeSpan ExpectedCost = default,
-    [property: Id(4)] string[]? Confirmed = null
+    [property: Id(4)] string[]? Confirmed = null,
+    [property: Id(5)] bool IsLarge = false
 ) : PrimaryRequest
 {
     /// <summary>The commands of all pipelines.</summary>
@@ -51,11 +53,16 @@ public sealed record CommandRequest(
 /// <param name="HasPendingMessages">
 /// True if messages that these commands published may be on their way to subscribers.
 /// </param>
+/// <param name="HasManyKeys">
+/// True if the commands have more than <see cref="Command.MaxKeys"/> keys. The result then has no versions and no
+/// <see cref="CommandResult.OtherKeys"/>, and the sender must assume that any key has changed.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.pipelineresult")]
 public sealed record PipelineResult(
     [property: Id(0)] CommandResult[] Results,
     [property: Id(1)] KeyVersion[] Versions,
-    [property: Id(2)] bool HasPendingMessages = false
+    [property: Id(2)] bool HasPendingMessages = false,
+    [property: Id(3)] bool HasManyKeys = false
 );
 
 /// <summary>The result of a request whose commands are all queries.</summary>

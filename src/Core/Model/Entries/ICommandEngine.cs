@@ -29,6 +29,9 @@ public interface ICommandEngine
 /// <summary>A thread that evaluates commands, so that they do not block the node.</summary>
 public interface ICommandThread
 {
-    /// <summary>Runs an evaluation after the earlier ones. <paramref name="clock"/> shows its progress.</summary>
-    Task RunAsync(Action evaluate, CommandClock clock);
+    /// <summary>Runs an evaluation after the earlier ones.</summary>
+    /// <param name="evaluate">The evaluation.</param>
+    /// <param name="clock">Shows its progress.</param>
+    /// <param name="handOver">Hands the primary role over, before a stuck evaluation ends the process.</param>
+    Task RunAsync(Action evaluate, CommandClock clock, Func<Task>? handOver = null);
 }

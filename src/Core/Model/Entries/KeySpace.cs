@@ -11,17 +11,6 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 public sealed class KeySpace
 {
-    /// <summary>The bytes that one command, script or transaction may read from the store.</summary>
-    public const int MaxReadBytes = 32 << 20;
-
-    /// <summary>
-    /// The bytes of the entries and Pub/Sub messages that one command, script or transaction may write and publish.
-    /// </summary>
-    public const int MaxWrittenBytes = 16 << 20;
-
-    /// <summary>The time that one command or transaction may take, see <see cref="CommandClock"/>.</summary>
-    public static readonly TimeSpan MaxTime = TimeSpan.FromSeconds(1);
-
     /// <summary>The <see cref="Work"/> up to which a query is cheap: about a quarter of a millisecond.</summary>
     public const int CheapWork = 256 << 10;
 
@@ -42,6 +31,10 @@ public sealed class KeySpace
 
     // The savepoints, the outermost first. Only the first _savepointCount are open; the others wait for reuse.
     private readonly List<Savepoint> _savepoints = [];
+
+    // The keys of Stored and _changed. Null until the first scan, because no other method needs their order.
+    private SortedSet<string>? _sortedKeys;
+
     private int _savepointCount;
     private int _commandNumber;
     private int _idCount;
@@ -66,6 +59,9 @@ public sealed class KeySpace
 
     /// <summary>The random number generator, for commands that are not <see cref="CostClass.Light"/>.</summary>
     public Random Random { get; }
+
+    /// <summary>The limits of each command.</summary>
+    public CommandLimits Limits { get; internal init; } = CommandLimits.Normal;
 
     /// <summary>The maximum length of a string, in bytes.</summary>
     public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
@@ -102,8 +98,8 @@ public sealed class KeySpace
     internal long MaxWork { get; set; } = long.MaxValue;
 
     /// <summary>
-    /// The time limit for each command of a query; null in a batch. If it is below <see cref="MaxTime"/>, a command
-    /// that exceeds it gets a <see cref="TooCostlyException"/>, and runs again with more time.
+    /// The time limit for each command of a query; null in a batch. If it is below that of <see cref="Limits"/>, a
+    /// command that exceeds it gets a <see cref="TooCostlyException"/>, and runs again with more time.
     /// </summary>
     internal TimeSpan? QueryTimeLimit { get; init; }
 
@@ -155,7 +151,7 @@ public sealed class KeySpace
         CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
         var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, SystemKeys.IsSystem(prefix) ? null : Now);
         HeaderPage page = Clock.WaitForDisk(() => Store!.ScanHeaders(scan), isCounted: true);
-        HashSet<string> known = [.. Stored.Keys.Concat(_changed.Keys).Where(IsInPage)];
+        HashSet<string> known = [.. KnownKeysFrom(prefix, after).TakeWhile(IsBeforeEnd).Where(IsAfterStart)];
         if (known.Count == 0)
         {
             return page;
@@ -166,11 +162,11 @@ public sealed class KeySpace
             .Concat(known.Select(Find).OfType<EntryHeader>());
         return page with { Headers = [.. headers.OrderBy(static header => header.Key, KeyOrder.Instance)] };
 
-        bool IsInPage(string key) =>
+        bool IsBeforeEnd(string key) =>
             key.StartsWith(prefix, StringComparison.Ordinal)
-            && SystemKeys.IsSystem(key) == SystemKeys.IsSystem(prefix)
-            && (after is null || KeyOrder.Instance.Compare(key, after) > 0)
             && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
+
+        bool IsAfterStart(string key) => key != after && SystemKeys.IsSystem(key) == SystemKeys.IsSystem(prefix);
     }
 
     /// <summary>Returns the number of keys in a database, including the changes of the batch.</summary>
@@ -254,12 +250,12 @@ public sealed class KeySpace
         }
 
         _workAtClockReading = Work;
-        TimeSpan limit = QueryTimeLimit ?? MaxTime;
+        TimeSpan limit = QueryTimeLimit ?? Limits.Time;
         if (Clock.Read() > limit)
         {
-            throw limit < MaxTime
+            throw limit < Limits.Time
                 ? new TooCostlyException()
-                : new WorkLimitException($"it takes more than {limit.TotalSeconds} s");
+                : new WorkLimitException($"it takes more than {limit.TotalSeconds} s", CommandLimits.TimeSetting);
         }
     }
 
@@ -329,7 +325,7 @@ public sealed class KeySpace
         _readBytes = 0;
         _writtenBytes = 0;
         HasRemovedElements = false;
-        Clock.Restart();
+        Clock.Restart(isWallTime: Limits.IsLarge);
     }
 
     /// <summary>
@@ -373,10 +369,20 @@ public sealed class KeySpace
 
     private static Entry TombstoneOf(string key) => new(key, Value: null, Format: default, PendingVersion);
 
+    // Without the sorted set, a script that scans a million keys would go through all of them for each page.
+    private SortedSet<string> KnownKeysFrom(string prefix, string? after)
+    {
+        _sortedKeys ??= new SortedSet<string>(Stored.Keys.Concat(_changed.Keys), KeyOrder.Instance);
+        string first = after is not null && KeyOrder.Instance.Compare(after, prefix) > 0 ? after : prefix;
+        bool hasAny = _sortedKeys.Max is { } last && KeyOrder.Instance.Compare(first, last) <= 0;
+        return hasAny ? _sortedKeys.GetViewBetween(first, _sortedKeys.Max) : [];
+    }
+
     private KeyState Load(string key, bool needsValue)
     {
         KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
         Stored[key] = state;
+        _sortedKeys?.Add(key);
         int bytes = Entry.SizeOfKey(key) + (state.Value?.Length ?? 0);
         Work += LookupWork + bytes;
         AddReadBytes(bytes);
@@ -390,6 +396,10 @@ public sealed class KeySpace
             // The batch must know the entry that is replaced, because that may refer to a tree.
             StateOf(entry.Key);
             ChangedKeys?.Add(entry.Key);
+        }
+        else
+        {
+            _sortedKeys?.Add(entry.Key);
         }
 
         bool wasChanged = _changed.TryGetValue(entry.Key, out Change former);
@@ -412,9 +422,12 @@ public sealed class KeySpace
     {
         UsedBytes += bytes;
         _readBytes += bytes;
-        if (_readBytes > Math.Max(MaxReadBytes, 2 * MaxValueBytes))
+        if (_readBytes > Math.Max(Limits.ReadBytes, 2 * MaxValueBytes))
         {
-            throw new WorkLimitException($"it reads more than {MaxReadBytes >> 20} MiB");
+            throw new WorkLimitException(
+                $"it reads more than {Limits.ReadBytes >> 20} MiB",
+                CommandLimits.BytesSetting
+            );
         }
     }
 
@@ -422,9 +435,12 @@ public sealed class KeySpace
     {
         WriteCount++;
         _writtenBytes += bytes;
-        if (_writtenBytes > Math.Max(MaxWrittenBytes, 2 * MaxValueBytes))
+        if (_writtenBytes > Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes))
         {
-            throw new WorkLimitException($"it writes more than {MaxWrittenBytes >> 20} MiB");
+            throw new WorkLimitException(
+                $"it writes more than {Limits.WrittenBytes >> 20} MiB",
+                CommandLimits.BytesSetting
+            );
         }
     }
 

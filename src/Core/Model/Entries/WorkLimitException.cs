@@ -5,4 +5,9 @@ namespace Diststore.Core.Model.Entries;
 /// nothing. A script cannot catch this.
 /// </summary>
 /// <param name="reason">The limit, as a sentence about the command: "it reads more than 32 MiB".</param>
-public sealed class WorkLimitException(string reason) : Exception(reason);
+/// <param name="setting">The setting that limits a large command instead; null if a second attempt cannot help.</param>
+public sealed class WorkLimitException(string reason, string? setting = null) : Exception(reason)
+{
+    /// <summary>The setting that limits a large command instead; null if a second attempt cannot help.</summary>
+    public string? Setting => setting;
+}

@@ -11,4 +11,10 @@ public static class CallTimeouts
     /// is longer than all timeouts between masters, and shorter than the timeouts of clients.
     /// </summary>
     public const string Limit = "00:00:05";
+
+    /// <summary>
+    /// The longest wait for the answer to a large command: above the highest <c>Redis:MaxCommandTime</c> plus all
+    /// allowances. A node that fails ends the wait earlier, see <see cref="ITransport.CallInChunksAsync"/>.
+    /// </summary>
+    public static readonly TimeSpan LargeCommand = TimeSpan.FromMinutes(5);
 }

@@ -23,6 +23,17 @@ public interface ITransport
     /// </summary>
     IPeer PeerThrough(string relay, string node);
 
+    /// <summary>
+    /// Makes a call that can be large or slow. It travels as many short calls, so it holds up no other message, and
+    /// fails only if one of those gets no reply. Exceptions mean the same as with <see cref="Peer"/>.
+    /// </summary>
+    /// <param name="peer">The called node.</param>
+    /// <param name="request">
+    /// The argument of <see cref="IPeer.WriteOnPrimaryAsync"/>, <see cref="IPeer.QueryOnPrimaryAsync"/> or
+    /// <see cref="IPeer.ReplicateAsync"/>. Its type selects the method.
+    /// </param>
+    Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request);
+
     /// <summary>Sends a datagram to all other nodes, by multicast or one by one. It may be lost.</summary>
     void Multicast(ReadOnlySpan<byte> datagram);
 

@@ -1,3 +1,4 @@
+using Diststore.Core.Caching;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Nodes.Discovery;
@@ -38,7 +39,10 @@ internal sealed class DatagramChannel(
         transport.Send(node, datagram[..length]);
     }
 
-    /// <summary>Sends the changed keys of a batch to all nodes, in as many datagrams as necessary.</summary>
+    /// <summary>
+    /// Sends the changed keys of a batch to all nodes, in as many datagrams as necessary. Sends none for a batch with
+    /// so many changes that the next poll drops all cached entries.
+    /// </summary>
     public void SendInvalidation(Batch batch)
     {
         if (transport.Members.Count < 2)
@@ -48,7 +52,7 @@ internal sealed class DatagramChannel(
 
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         ChangedKey[] changes = [.. batch.Changes];
-        ReadOnlySpan<ChangedKey> rest = changes;
+        ReadOnlySpan<ChangedKey> rest = changes.Length > RecentChanges.MaxChanges ? [] : changes;
         while (!rest.IsEmpty)
         {
             int length = DatagramCodec.WriteInvalidation(

@@ -72,12 +72,12 @@ internal sealed class StatusReporter(
 
     /// <summary>
     /// Answers a ping. If <paramref name="write"/> is true, the store first adopts the newest view. A reply then proves
-    /// that the store can write.
+    /// that the store can write. During an allowance, it does not write, because it would wait behind a large batch.
     /// </summary>
     public async Task<PingReply> HandlePingAsync(bool write)
     {
         IStore store = context.Store;
-        if (write && roleManager.Views.Newest is { } newestView)
+        if (write && !context.HasAllowance && roleManager.Views.Newest is { } newestView)
         {
             await store.AdoptAsync(newestView, roleManager.Role == NodeRole.Primary);
         }

@@ -97,9 +97,18 @@ internal sealed class QueryPath(
     {
         Task<QueryResult?> query = roleManager.Primary is { } primary
             ? primary.Queries.RunAsync(request)
-            : context.CallAsync(view.Primary.Name, peer => peer.QueryOnPrimaryAsync(request), locator.Timeout);
+            : ForwardAsync(view.Primary.Name, request);
         return await query ?? PrimaryAttempt<QueryResult>.Failed(repliedView: null);
     }
+
+    private Task<QueryResult?> ForwardAsync(string primary, CommandRequest request) =>
+        request.IsLarge
+            ? context.CallAsync(
+                primary,
+                (IPeer peer) => context.Transport.CallInChunksAsync<QueryResult?>(peer, request),
+                CallTimeouts.LargeCommand
+            )
+            : context.CallAsync(primary, peer => peer.QueryOnPrimaryAsync(request), locator.Timeout);
 
     private async Task<PrimaryAttempt<ListResult>> ListOnceAsync(MasterView view, ListQuery query)
     {

@@ -138,9 +138,11 @@ internal sealed class WritePath(
     // share a connection with replication.
     private async Task<WriteReply?> SendAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
+        bool isLarge = request.Request is CommandRequest { IsLarge: true };
+        TimeSpan timeout = isLarge ? CallTimeouts.LargeCommand : AnswerTimeout;
         if (view.Primary == context.Self)
         {
-            return await CallAsync(view, () => WriteAsPrimaryAsync(view, request, clientGone), clientGone);
+            return await CallAsync(view, () => WriteAsPrimaryAsync(view, request, clientGone), timeout, clientGone);
         }
 
         int bytes = request.Request.SizeBytes;
@@ -159,15 +161,19 @@ internal sealed class WritePath(
                 return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
             }
 
-            return await CallAsync(
-                view,
-                () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone),
-                clientGone
-            );
+            return await CallAsync(view, ForwardAsync, timeout, clientGone);
         }
         finally
         {
             _limiter.Release(bytes);
+        }
+
+        Task<WriteReply> ForwardAsync()
+        {
+            IPeer primary = context.Peer(view.Primary.Name);
+            return isLarge
+                ? context.Transport.CallInChunksAsync<WriteReply>(primary, request)
+                : primary.WriteOnPrimaryAsync(request, clientGone);
         }
     }
 
@@ -175,6 +181,7 @@ internal sealed class WritePath(
     private async Task<WriteReply?> CallAsync(
         MasterView view,
         Func<Task<WriteReply>> write,
+        TimeSpan timeout,
         CancellationToken clientGone
     )
     {
@@ -185,8 +192,7 @@ internal sealed class WritePath(
 
         try
         {
-            return await write()
-                .WaitAsync(AnswerTimeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
+            return await write().WaitAsync(timeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
         }
         catch (NodeNotFoundException)
         {

@@ -270,6 +270,7 @@ internal static class BatchPlanner
 
     private static Write[] OperationsOf(WaitingWrite write) => (write.Request as Transaction)?.Operations ?? [];
 
+    // Nothing is read ahead for a large command.
     private static IEnumerable<Command> CommandsOf(WaitingWrite write) =>
-        (write.Request as CommandRequest)?.Commands ?? [];
+        write.Request is CommandRequest { IsLarge: false } request ? request.Commands : [];
 }

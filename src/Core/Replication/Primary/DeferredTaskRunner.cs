@@ -28,7 +28,8 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
         while (!primary.HasEnded)
         {
             WriteReply? reply = null;
-            if (primary.MayOrderWrites && await NextStepsAsync(kind) is { } steps)
+            bool isDelayed = kind == TaskKind.RequeuePop && primary.Writes.Large.DelaysRequeues;
+            if (primary.MayOrderWrites && !isDelayed && await NextStepsAsync(kind) is { } steps)
             {
                 reply = await primary.Writes.EnqueueAsync(new WaitingWrite(steps));
             }

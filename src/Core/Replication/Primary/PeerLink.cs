@@ -13,22 +13,22 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
-    // The other master gets a further ReplyTimeout per this many bytes of a batch. Otherwise a large script or
-    // transaction would remove it from the in-sync set.
-    private const int BytesPerTimeout = 8 << 20;
-
     // The other master normally learns the committed position with the next batch. If no batch follows within this
     // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly AsyncCondition _changed = new();
-    private long _lastBatchBytes;
-    private long _commitKnownToPeer; // the sequence through which the other master knows the log to be committed
+    private TimeSpan _lastAllowance; // that of the last batch that was sent
 
     public MasterId Peer => peer;
 
     /// <summary>The last sequence that the other master has persisted; -1 until it reports one in this view.</summary>
     public long AcknowledgedSequence { get; private set; } = -1;
+
+    /// <summary>
+    /// The sequence through which the other master knows the log to be committed. It has applied a large batch by then.
+    /// </summary>
+    public long CommitKnownToPeer { get; private set; }
 
     /// <summary>
     /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
@@ -57,7 +57,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             {
                 await SendAsync(batch);
             }
-            else if (context.State.Applied.Sequence <= _commitKnownToPeer)
+            else if (context.State.Applied.Sequence <= CommitKnownToPeer)
             {
                 await _changed.WaitAsync();
             }
@@ -80,10 +80,14 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         StoreState state = context.State;
         var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
+        TimeSpan allowance = NextAllowance(batch);
         ReplicateReply? reply = await context.CallAsync(
             peer.Name,
-            transport => transport.Peer(peer.Name).ReplicateAsync(request),
-            TimeoutFor(batch)
+            transport =>
+                allowance > TimeSpan.Zero
+                    ? transport.CallInChunksAsync<ReplicateReply>(transport.Peer(peer.Name), request)
+                    : transport.Peer(peer.Name).ReplicateAsync(request),
+            context.Settings.ReplyTimeout + allowance
         );
         if (!owner.IsCurrent(this))
         {
@@ -92,7 +96,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
 
         if (reply?.Persisted is { } persisted)
         {
-            _commitKnownToPeer = request.Commit.Sequence;
+            CommitKnownToPeer = request.Commit.Sequence;
             AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
             owner.OnProgress(sentAt);
             return;
@@ -107,15 +111,15 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     }
 
     // Before the other master persists a batch, it may still have to apply the previous one.
-    private TimeSpan TimeoutFor(Batch? batch)
+    private TimeSpan NextAllowance(Batch? batch)
     {
-        long bytes = _lastBatchBytes;
-        if (batch is not null)
+        TimeSpan forPrevious = _lastAllowance;
+        if (batch is null)
         {
-            _lastBatchBytes = batch.CountBytes();
-            bytes = Math.Max(bytes, _lastBatchBytes);
+            return forPrevious;
         }
 
-        return context.Settings.ReplyTimeout * (1 + (bytes / BytesPerTimeout));
+        _lastAllowance = context.Settings.AllowanceFor(batch);
+        return forPrevious + _lastAllowance;
     }
 }

@@ -33,7 +33,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         ICommandThread? thread,
         NodeContext context,
         KeySpace keys,
-        Action<PipelineEvaluator> evaluate
+        Action<PipelineEvaluator> evaluate,
+        Func<Task>? handOver = null
     )
     {
         using IKeyReader snapshot = context.Store.OpenSnapshot();
@@ -44,7 +45,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         }
         else
         {
-            await thread.RunAsync(Run, keys.Clock);
+            await thread.RunAsync(Run, keys.Clock, handOver);
         }
 
         void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true));
@@ -84,10 +85,13 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             AddVersions(result.Results[i].OtherKeys, versions);
         }
 
-        return result with
+        if (versions.Count <= Command.MaxKeys)
         {
-            Versions = [.. versions],
-        };
+            return result with { Versions = [.. versions] };
+        }
+
+        CommandResult[] results = [.. result.Results.Select(static command => command with { OtherKeys = null })];
+        return result with { Results = results, HasManyKeys = true };
     }
 
     private void AddVersions(ReadOnlySpan<string> names, List<KeyVersion> versions)
@@ -124,10 +128,11 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
                 {
                     Time = hasTimeLimit ? keys.Clock.Read() : default,
                     OtherKeys = keys.ChangedKeys?.ToArray(),
+                    IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
                 }
             );
             _replyBytes += result.Reply!.Length;
-            if (IsFull)
+            if (IsFull || results[^1].IsOverLimit)
             {
                 break;
             }

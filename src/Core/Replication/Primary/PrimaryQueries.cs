@@ -27,13 +27,20 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
     private static readonly QueryResult Busy = new(Pipelines: null, "too many slow reads are waiting; try again");
 
+    private static readonly QueryResult LargeMustWait = new(Pipelines: null, RefusalText.LargeMustWait);
+
     // The first thread gets several queries at once, so that it need not wait for the node's scheduler between them.
     private readonly Level[] _levels =
     [
-        new(context, milliseconds: 5, maxConcurrent: 16),
-        new(context, milliseconds: 250, maxConcurrent: 1),
-        new(context, milliseconds: 2000, maxConcurrent: 1),
+        new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16),
+        new(context, TimeSpan.FromMilliseconds(250), maxConcurrent: 1),
+        new(context, CommandLimits.Normal.Time, maxConcurrent: 1),
     ];
+
+    // Large commands have a thread of their own, because they would hold up all slow reads.
+    private readonly Level? _largeLevel = context.Settings.LargeLimits is { } limits
+        ? new(context, limits.Time, maxConcurrent: 1)
+        : null;
 
     private long _largeRequestBytes;
 
@@ -42,6 +49,11 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
     /// <summary>Returns null if this node cannot verify that it is the primary.</summary>
     public async Task<QueryResult?> RunAsync(CommandRequest request)
     {
+        if (request.IsLarge && _largeLevel is null)
+        {
+            return new QueryResult(Pipelines: null, RefusalText.LargeIsOff);
+        }
+
         // Later rounds keep the time of the first one. Otherwise they could meet newly expired keys again and again.
         DateTimeOffset? now = null;
         for (int round = 0; round < PrimaryReads.MaxFetchRounds; round++)
@@ -51,7 +63,9 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
                 return null;
             }
 
-            Evaluation? evaluation = EvaluateInMemory(request, now) ?? await EvaluateInTimeAsync(request, now);
+            Evaluation? evaluation = request.IsLarge
+                ? await _largeLevel!.Queue.RunAsync(() => EvaluateAsync(_largeLevel, request, now), static () => null)
+                : EvaluateInMemory(request, now) ?? await EvaluateInTimeAsync(request, now);
 
             // After the end of the role, a sync may have overwritten the store during the evaluation.
             if (primary.HasEnded)
@@ -61,7 +75,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
             if (evaluation is null)
             {
-                return Busy;
+                return request.IsLarge ? LargeMustWait : Busy;
             }
 
             if (evaluation.Keys.ExpiredKeys is [])
@@ -70,7 +84,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
             }
 
             now = evaluation.Keys.Now;
-            await primary.Expiry.ExpireAsync(evaluation.Keys.ExpiredKeys);
+            await primary.Expiry.ExpireAsync(evaluation.Keys.ExpiredKeys.Take(Command.MaxKeys));
         }
 
         return new QueryResult(Pipelines: null, RefusalText.ExpiryPending);
@@ -151,6 +165,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
         {
             QueryTimeLimit = level.Time,
+            Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
         PipelineResult[] results = [];
         await PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
@@ -161,9 +176,9 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
     private sealed record Evaluation(KeySpace Keys, PipelineResult[] Results);
 
-    private sealed class Level(NodeContext context, int milliseconds, int maxConcurrent)
+    private sealed class Level(NodeContext context, TimeSpan time, int maxConcurrent)
     {
-        public TimeSpan Time => TimeSpan.FromMilliseconds(milliseconds);
+        public TimeSpan Time => time;
 
         public ICommandThread? Thread { get; } = context.Settings.NewQueryThread?.Invoke();
 

@@ -52,6 +52,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
     }
 
+    /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
+    public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
+
     /// <summary>The sequence after which a learner still needs changes. Later tombstones must be kept.</summary>
     public long KeepTombstonesAfter { get; private set; } = long.MaxValue;
 

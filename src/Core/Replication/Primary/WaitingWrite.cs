@@ -21,6 +21,9 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     /// <summary>True if the write will probably take long to evaluate.</summary>
     public bool IsSlow => ExpectedTime > TimeSpan.Zero;
 
+    /// <summary>True for a large command.</summary>
+    public bool IsLarge => request is CommandRequest { IsLarge: true };
+
     public Task<WriteReply> Reply => _reply.Task;
 
     /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
@@ -44,7 +47,7 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     /// </summary>
     public string? RecordKey => request.IdempotencyToken is null ? null : Keys[^1];
 
-    /// <summary>The keys that are read to evaluate the write.</summary>
+    /// <summary>The keys that are read before the write is evaluated.</summary>
     public List<string> Keys { get; } = KeysOf(request);
 
     /// <summary>Notes that no process has subscribers, so the sender need not wait for published messages.</summary>
@@ -86,10 +89,11 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
         return Reply;
     }
 
-    // The key of the idempotency record comes last.
+    // The key of the idempotency record comes last. A large command reads its keys on demand, because a million keys
+    // would hold up the node's scheduler.
     private static List<string> KeysOf(PrimaryRequest request)
     {
-        List<string> keys = request.ListKeys();
+        List<string> keys = request is CommandRequest { IsLarge: true } ? [] : request.ListKeys();
         if (request.IdempotencyToken is { } token)
         {
             keys.Add(token.IsShortLived ? SystemKeys.ShortIdempotencyRecord(token.Key) : token.Key);
@@ -131,6 +135,10 @@ internal sealed record WriteEvaluation(
     PipelineResult[]? Pipelines = null
 )
 {
+    /// <summary>True if a command needs a second attempt with higher limits.</summary>
+    public bool IsOverLimit =>
+        Array.Exists(Pipelines ?? [], static pipeline => pipeline.Results is [.., { IsOverLimit: true }]);
+
     /// <summary>True if the write was carried out; false if it was refused or found no key.</summary>
     public bool IsSuccess =>
         Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;

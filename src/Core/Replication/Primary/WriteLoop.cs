@@ -38,6 +38,10 @@ internal sealed class WriteLoop(
 
     private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
 
+    // After a command has exceeded a limit, its second attempt gets this time to arrive. Otherwise the same script of
+    // each other worker would run into the limit first.
+    private static readonly TimeSpan SecondAttemptDelay = TimeSpan.FromMilliseconds(50);
+
     // The time for which making room may delay a batch. It is longer if writes would otherwise be refused.
     private static readonly TimeSpan MaxEvictionTime = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxUrgentEvictionTime = TimeSpan.FromSeconds(1);
@@ -54,6 +58,8 @@ internal sealed class WriteLoop(
     private bool _areSlowWritesPaused; // at the time when the current batch was taken
     private long _slowPauseBeganAt;
     private TimeSpan _slowPause;
+
+    public LargeWriteSlot Large { get; } = new(context);
 
     /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
     public PrimaryProblems Problems
@@ -72,7 +78,8 @@ internal sealed class WriteLoop(
                 problems |= PrimaryProblems.IdempotencyFull;
             }
 
-            if (_inFlight is { } batch && context.TimeSince(batch.BeganAt) > context.Settings.StallLimit)
+            bool isLate = _inFlight is { } batch && context.TimeSince(batch.BeganAt) > context.Settings.StallLimit;
+            if (isLate && !context.HasAllowance)
             {
                 problems |= PrimaryProblems.Stalled;
             }
@@ -133,7 +140,21 @@ internal sealed class WriteLoop(
             return write.Refuse(WriteOutcome.Unavailable, primary.View, reason);
         }
 
-        if (!_queue.TryAdd(write))
+        if (write.IsLarge && context.Settings.LargeLimits is null)
+        {
+            return write.Refuse(WriteOutcome.TooLarge, primary.View, RefusalText.LargeIsOff);
+        }
+
+        if (Large.ReasonToRefuse(write) is { } reasonToWait)
+        {
+            return write.Refuse(WriteOutcome.Busy, primary.View, reasonToWait);
+        }
+
+        if (write.IsLarge)
+        {
+            Large.Write = write;
+        }
+        else if (!_queue.TryAdd(write))
         {
             return write.Refuse(WriteOutcome.Busy, primary.View, "too many writes are waiting");
         }
@@ -185,7 +206,11 @@ internal sealed class WriteLoop(
         {
             TimeSpan slowPauseLeft = _slowPause - context.TimeSince(_slowPauseBeganAt);
             _areSlowWritesPaused = _slowPause > TimeSpan.Zero && slowPauseLeft >= EvaluationPause;
-            if (!primary.MayOrderWrites || _queue.IsEmpty)
+            if (primary.MayOrderWrites && Large.Write is { } large)
+            {
+                await WriteLargeAsync(large);
+            }
+            else if (!primary.MayOrderWrites || _queue.IsEmpty)
             {
                 _evaluationTime = TimeSpan.Zero;
                 await _changed.WaitAsync();
@@ -206,6 +231,11 @@ internal sealed class WriteLoop(
                 {
                     await WriteBatchAsync(writes);
                 }
+
+                if (writes.Exists(static write => write.Evaluation is { IsOverLimit: true }))
+                {
+                    await context.Delay(SecondAttemptDelay);
+                }
             }
 
             await MakeRoomAsync();
@@ -219,8 +249,18 @@ internal sealed class WriteLoop(
     public void FailAll(string reason, WriteOutcome outcome)
     {
         Refuse([.. _queue.TakeAll(), .. _inFlight?.Writes ?? []], outcome, reason);
+        _ = Large.Write?.Refuse(outcome, primary.NewestView, reason);
         _inFlight = null;
         Wake();
+    }
+
+    // Once begun, a large write is not cancelled. Otherwise a client with a short timeout would never get it done.
+    private async Task WriteLargeAsync(WaitingWrite write)
+    {
+        Refuse([.. _queue.TakeAll()], WriteOutcome.Busy, RefusalText.LargeWriteRuns);
+        long beganAt = context.Timestamp;
+        await WriteBatchAsync([write]);
+        Large.Release(beganAt);
     }
 
     // Deletes the B+tree pages of deleted collections, and evicts keys. Neither waits in the queue, where fast writers
@@ -321,6 +361,13 @@ internal sealed class WriteLoop(
         await PersistAsync(batch);
         ReadAhead();
         await CommitAsync(batch);
+
+        // Otherwise the next writes would wait behind the other master's apply, and end with an unknown outcome.
+        while (writes[0].IsLarge && _inFlight is not null && primary.OtherMaster.IsApplying)
+        {
+            await _changed.WaitAsync();
+        }
+
         if (_inFlight is null)
         {
             return; // FailAll has answered the writes
@@ -359,12 +406,14 @@ internal sealed class WriteLoop(
         List<WaitingWrite> commands = fitting.FindAll(static write => write.Request is CommandRequest);
 
         // Another thread must not use the node's random number generator.
-        bool needsCommandThread = commands.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
+        bool isLarge = writes[0].IsLarge;
+        bool needsCommandThread = isLarge || commands.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
         Random random = needsCommandThread ? new Random(context.Random.Next()) : context.Random;
         var keys = new KeySpace(states, context.UtcNow, context.Time, random)
         {
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             IsQuotaReached = usage.IsQuotaReached,
+            Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
         var builder = new BatchBuilder(keys, logEnd, usage) { Timeline = view.Timeline };
 
@@ -376,8 +425,12 @@ internal sealed class WriteLoop(
 
         if (needsCommandThread)
         {
-            await PipelineEvaluator.RunOnAsync(context.Settings.CommandThread, context, keys, evaluator =>
-                builder.Evaluate(commands, evaluator)
+            await PipelineEvaluator.RunOnAsync(
+                context.Settings.CommandThread,
+                context,
+                keys,
+                evaluator => builder.Evaluate(commands, evaluator),
+                primary.HandOverAsync
             );
             PauseSlowWritesIfOthersWaited(writes, beganAt);
         }
@@ -423,13 +476,15 @@ internal sealed class WriteLoop(
         if (!_areSlowWritesPaused && isLonger && (writes.Count > 1 || _queue.HasQuickWrites))
         {
             _slowPauseBeganAt = context.Timestamp;
-            _slowPause = elapsed < KeySpace.MaxTime ? elapsed : KeySpace.MaxTime; // the process may have been paused
+            TimeSpan maxPause = CommandLimits.Normal.Time;
+            _slowPause = elapsed < maxPause ? elapsed : maxPause; // the process may have been paused
         }
     }
 
     private async Task PersistAsync(Batch batch)
     {
         primary.Log.Add(batch);
+        context.BeginAllowance(batch);
         context.Instruments.BatchOrdered();
         ValueTask<AppendResult> append = context.Store.AppendAsync(primary.View.Epoch, batch);
         primary.OtherMaster.Wake(); // both masters persist the batch at the same time
@@ -470,6 +525,7 @@ internal sealed class WriteLoop(
             return;
         }
 
+        context.BeginAllowance(batch);
         StoreState state = await context.Store.ApplyAsync(batch.Last);
         if (state.Applied.Sequence < batch.Last.Sequence)
         {

@@ -30,9 +30,17 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         // A request without a batch only brings the committed position. The reply repeats that position as persisted.
         if (request.Batch is null)
         {
-            context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
+            Task applying = ApplyAsync(request.View, request.Commit, request.Digest);
+            context.RunInBackground(applying);
+            if (context.HasAllowance)
+            {
+                await applying; // the primary refuses writes until this reply, because they would wait here
+            }
+
             return new ReplicateReply(request.Commit);
         }
+
+        context.BeginAllowance(request.Batch);
 
         // The store runs its operations in order. The append is started before ApplyAsync, so that the reply need not
         // wait until earlier batches are applied.
@@ -159,6 +167,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         if (state.Applied.Sequence < commit.Sequence)
         {
             ImmutableList<Batch> pending = state.Pending;
+            pending.ForEach(context.BeginAllowance);
             state = await context.Store.ApplyAsync(commit);
             foreach (Batch batch in pending)
             {

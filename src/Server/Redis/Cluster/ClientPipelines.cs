@@ -37,7 +37,8 @@ internal sealed class ClientPipelines(
 
             // A query that has failed was probably slow. But if it already had the highest expected cost, the cost is
             // reset. Otherwise a client with quick queries could count as slow forever.
-            TimeSpan costOfFailure = _queryCost == KeySpace.MaxTime ? TimeSpan.Zero : KeySpace.MaxTime;
+            TimeSpan costOfFailure =
+                _queryCost == CommandLimits.Normal.Time ? TimeSpan.Zero : CommandLimits.Normal.Time;
             _queryCost = ReportCost(pipeline, outcome) ?? costOfFailure;
         }
         else
@@ -47,6 +48,15 @@ internal sealed class ClientPipelines(
             _writeCost = ReportCost(pipeline, outcome) ?? _writeCost;
         }
 
+        return outcome;
+    }
+
+    /// <summary>Sends a large command. The primary makes up for its cost by a pause, so that is not remembered.</summary>
+    public async Task<PipelineOutcome> SendLargeAsync(Command command)
+    {
+        PipelineOutcome outcome = await sender.SendLargeAsync(command, _inDoubt);
+        _inDoubt = command.IsQuery ? _inDoubt : outcome.InDoubt;
+        ReportCost([command], outcome);
         return outcome;
     }
 

@@ -7,7 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
-/// Calls the cluster for all sessions of a process. No call takes longer than <see cref="MaxWait"/>. Thread-safe.
+/// Calls the cluster for all sessions of a process. Only a large command takes longer than <see cref="MaxWait"/>.
+/// Thread-safe.
 /// </summary>
 /// <param name="store">The node or the gateway.</param>
 /// <param name="time">The clock.</param>

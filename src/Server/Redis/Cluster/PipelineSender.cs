@@ -17,6 +17,9 @@ internal sealed class PipelineSender
     // was never sent fail with "nothing was done", and not with an unknown outcome.
     private static readonly TimeSpan AttemptDeadline = ClusterCalls.MaxWait - TimeSpan.FromMilliseconds(250);
 
+    // The same during a large write, which can make the primary answer late.
+    private static readonly TimeSpan AttemptDeadlineAtLargeWrite = ClusterCalls.MaxWait - TimeSpan.FromSeconds(1);
+
     // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of pipelines
     // are random, so pipelines need no fingerprint.
     private static readonly byte[] NoFingerprint = new byte[HashBytes];
@@ -45,7 +48,9 @@ internal sealed class PipelineSender
         _recentPosition = new RecentPosition(Time);
         _confirmer = new ReplyConfirmer(cluster);
         _writes = new PipelineCoalescer(Time, SendCoalescedAsync);
-        _queries = new PipelineCoalescer(Time, request => SendQueryAsync([.. request.Pipelines], request.Began));
+        _queries = new PipelineCoalescer(Time, request =>
+            SendQueryAsync(QueryOf([.. request.Pipelines]), request.Began)
+        );
     }
 
     private TimeProvider Time => _cluster.Time;
@@ -72,8 +77,7 @@ internal sealed class PipelineSender
     {
         long began = Time.GetTimestamp();
 
-        // Otherwise the earlier request could overwrite this one.
-        if (inDoubt is not null && await FenceAsync(pipelines: [], inDoubt, began) is { InDoubt: not null })
+        if (!await TryFenceAsync(inDoubt, began))
         {
             return new PipelineOutcome(Result: null, Failure.NothingDone(ClusterCalls.NoAnswer), inDoubt);
         }
@@ -85,20 +89,53 @@ internal sealed class PipelineSender
             outcome = (await SendUntilAnsweredAsync(request, began, clientGone)).Of(index: 0);
         }
 
-        // Otherwise a client that subscribes after this reply could get the messages. If the primary held back its
-        // answer instead, the other clients of a coalesced request would wait too.
-        if (outcome.Result is { HasPendingMessages: true })
+        return await AfterMessagesAsync(outcome, began);
+    }
+
+    /// <summary>Sends a large command once, and waits until it has ended. Its client cannot cancel it.</summary>
+    /// <param name="command">The command.</param>
+    /// <param name="inDoubt">The token of an earlier request of this client that may still take effect.</param>
+    public async Task<PipelineOutcome> SendLargeAsync(Command command, IdempotencyToken? inDoubt)
+    {
+        CommandRequest request = QueryOf([
+            [command],
+        ]) with
         {
-            var drain = new MessageRequest(MessageRequestKind.Drain);
-            await _cluster.WithinMaxWaitAsync(
-                ((IMessageBus)_cluster.Store).CallBrokerAsync(drain),
-                onTimeout: new(MessageOutcome.Unknown),
-                began
-            );
+            IsLarge = true,
+        };
+        if (command.IsQuery)
+        {
+            return (await SendQueryAsync(request, Time.GetTimestamp())).Of(index: 0);
         }
 
-        return outcome;
+        if (!await TryFenceAsync(inDoubt, Time.GetTimestamp()))
+        {
+            return new PipelineOutcome(Result: null, Failure.NothingDone(ClusterCalls.NoAnswer), inDoubt);
+        }
+
+        RequestOutcome outcome = await SendUntilAnsweredAsync(
+            request with
+            {
+                IdempotencyToken = NewToken(),
+            },
+            Time.GetTimestamp(),
+            CancellationToken.None
+        );
+
+        // The attempt has used up the time for further ones. But the next primary can tell its outcome.
+        if (outcome.InDoubt is { } token)
+        {
+            PrimaryRequest fence = (request with { IdempotencyToken = token }).As(Attempt.Fence);
+            outcome = await SendUntilAnsweredAsync(fence, Time.GetTimestamp(), CancellationToken.None);
+        }
+
+        return await AfterMessagesAsync(outcome.Of(index: 0), Time.GetTimestamp());
     }
+
+    /// <summary>Returns whether a command has so many keys or bytes that only a large command can carry it.</summary>
+    public bool IsLarge(Command command) =>
+        command.SizeBytes > Math.Max(_maxValueBytes, Command.MaxBytes) + Command.MaxBytes
+        || command.AllKeys.Length > Command.MaxKeys;
 
     /// <summary>
     /// Sends a pipeline of queries. It is coalesced with others, unless it is expected or found to be costly.
@@ -116,27 +153,58 @@ internal sealed class PipelineSender
             }
         }
 
-        RequestOutcome outcome = await SendQueryAsync([pipeline], began, mayCoalesce ? MinCostAlone : expectedCost);
+        RequestOutcome outcome = await SendQueryAsync(
+            QueryOf([pipeline], mayCoalesce ? MinCostAlone : expectedCost),
+            began
+        );
         return outcome.Of(index: 0);
     }
+
+    private static TimeSpan MaxWaitFor(PrimaryRequest request) =>
+        request is CommandRequest { IsLarge: true } ? CallTimeouts.LargeCommand : ClusterCalls.MaxWait;
 
     private static RequestOutcome FailureOf(PrimaryRequest request, string reason) =>
         request.IsRepeat
             ? new(Results: null, Failure.Unknown(reason), request.IdempotencyToken)
             : new(Results: null, Failure.NothingDone(reason));
 
-    private async Task<RequestOutcome> SendQueryAsync(
-        Command[][] pipelines,
-        long began,
-        TimeSpan expectedCost = default
-    )
+    // Otherwise an earlier request of the client could overwrite its next one.
+    private async ValueTask<bool> TryFenceAsync(IdempotencyToken? inDoubt, long began) =>
+        inDoubt is null || await FenceAsync(pipelines: [], inDoubt, began) is { InDoubt: null };
+
+    private async ValueTask<PipelineOutcome> AfterMessagesAsync(PipelineOutcome outcome, long began)
     {
-        var request = new CommandRequest(pipelines, IdempotencyToken: null, _maxValueBytes, expectedCost);
+        // Otherwise a client that subscribes after this reply could get the messages. If the primary held back its
+        // answer instead, the other clients of a coalesced request would wait too.
+        if (outcome.Result is { HasPendingMessages: true })
+        {
+            var drain = new MessageRequest(MessageRequestKind.Drain);
+            await _cluster.WithinMaxWaitAsync(
+                ((IMessageBus)_cluster.Store).CallBrokerAsync(drain),
+                onTimeout: new(MessageOutcome.Unknown),
+                began
+            );
+        }
+
+        return outcome;
+    }
+
+    private CommandRequest QueryOf(Command[][] pipelines, TimeSpan expectedCost = default) =>
+        new(pipelines, IdempotencyToken: null, _maxValueBytes, expectedCost);
+
+    private async Task<RequestOutcome> SendQueryAsync(CommandRequest request, long began)
+    {
         QueryResult result = await _cluster.WithinMaxWaitAsync(
             _cluster.Store.QueryAsync(request),
             onTimeout: new QueryResult(Pipelines: null, ClusterCalls.NoAnswer),
-            began
+            began,
+            MaxWaitFor(request)
         );
+
+        if (result.Detail == RefusalText.LargeIsOff)
+        {
+            return new RequestOutcome(Results: null, new Failure($"ERR {result.Detail}"));
+        }
 
         return result.Pipelines is null ? FailureOf(request, result.Detail!) : new RequestOutcome(result.Pipelines);
     }
@@ -191,7 +259,8 @@ internal sealed class PipelineSender
             WriteResult result = await _cluster.WithinMaxWaitAsync(
                 _cluster.Store.WriteAsync(request, stopAttempts.Token),
                 onTimeout: new WriteResult(WriteOutcome.Unknown, Version: default, Node: "", ClusterCalls.NoAnswer),
-                began
+                began,
+                MaxWaitFor(request)
             );
             _recentPosition.Update(result);
             if (result.Pipelines is not null)
@@ -222,8 +291,7 @@ internal sealed class PipelineSender
                 request = request.AfterUnknownOutcome();
             }
 
-            bool isTimeUp = Time.GetElapsedTime(began) + ClusterCalls.RetryPause >= AttemptDeadline;
-            if (stopAttempts.IsCancellationRequested || isTimeUp)
+            if (stopAttempts.IsCancellationRequested || IsLastAttempt(request, result, began))
             {
                 return FailureOf(request, result.Detail ?? ClusterCalls.NoAnswer);
             }
@@ -238,6 +306,18 @@ internal sealed class PipelineSender
                 await Task.Delay(ClusterCalls.RetryPause, Time, CancellationToken.None);
             }
         }
+    }
+
+    private bool IsLastAttempt(PrimaryRequest request, in WriteResult result, long began)
+    {
+        // The session decides how to repeat a large command.
+        if (request is CommandRequest { IsLarge: true, IsRepeat: false } && result.Outcome == WriteOutcome.Busy)
+        {
+            return true;
+        }
+
+        TimeSpan deadline = result.Detail == RefusalText.LargeWriteRuns ? AttemptDeadlineAtLargeWrite : AttemptDeadline;
+        return Time.GetElapsedTime(began) + ClusterCalls.RetryPause >= deadline;
     }
 
     private IdempotencyToken NewToken()

@@ -68,6 +68,11 @@ internal sealed class PopAcknowledger
         for (int left = waiting.Count; left > 0; )
         {
             PipelineOutcome outcome = await _sender.WriteAsync([.. waiting.Take(Math.Min(left, MaxPerPipeline))]);
+            if (outcome.Failure == Failure.LargeWriteRuns)
+            {
+                continue; // the primary requeues nothing meanwhile
+            }
+
             if (outcome.Result is not { } result)
             {
                 waiting.Clear();

@@ -16,7 +16,7 @@ internal readonly record struct RequestOutcome(
 )
 {
     private static readonly Failure Fenced = Failure.NothingDone(
-        "the primary has not answered, and a script is not sent twice; try again"
+        "the primary has not answered, and a script or a large command is not sent twice; try again"
     );
 
     public PipelineOutcome Of(int index) =>

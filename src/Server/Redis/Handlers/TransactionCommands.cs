@@ -31,8 +31,8 @@ internal static class TransactionCommands
     {
         CommandContext.Require(!command.Spec.Has(NoMulti), "ERR Command not allowed inside a transaction");
         CommandContext.Require(
-            session.Multi!.SizeBytes + command.SizeBytes <= Command.MaxBytes,
-            "ERR a transaction may have at most 4 MiB"
+            session.Multi!.ArgumentBytes + command.SizeBytes <= Command.MaxLargeBytes,
+            "ERR a transaction may have at most 64 MiB"
         );
         CommandContext.Require(
             session.Multi.QueuedCommands is null || session.Client.TryHold(command.Keys.Sum(Entry.SizeOfKey)),

@@ -147,6 +147,15 @@ internal sealed partial class KeyTracker(
         }
     }
 
+    /// <summary>Makes all clients drop all their keys.</summary>
+    public void InvalidateAll()
+    {
+        lock (_lock)
+        {
+            InvalidateAllKeysOf([.. _trackedKeys.All.Union(_trackedPrefixes.All)]);
+        }
+    }
+
     // Returns a stored key in the form that clients use; null if the key belongs to no database.
     private static string? ClientKeyOf(string stored)
     {
@@ -228,10 +237,7 @@ internal sealed partial class KeyTracker(
             bool isFirstPoll = firstPollEnded.TrySetResult();
             if (mayHaveMissedChanges && !isFirstPoll)
             {
-                lock (_lock)
-                {
-                    InvalidateAllKeysOf([.. _trackedKeys.All.Union(_trackedPrefixes.All)]);
-                }
+                InvalidateAll();
             }
 
             bool hasMorePages = reply is { Page.IsComplete: false };

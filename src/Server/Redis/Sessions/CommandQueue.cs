@@ -25,6 +25,9 @@ internal sealed class CommandQueue(Session session)
     // enough for all elements of an inline collection.
     private const int MaxLocalWork = 4 * KeySpace.CheapWork;
 
+    // Each attempt of a large command can send 64 MiB.
+    private static readonly TimeSpan LargeRetryPause = TimeSpan.FromMilliseconds(250);
+
     private readonly Queue<QueuedCommand> _commands = new();
 
     public bool IsEmpty => _commands.Count == 0;
@@ -68,7 +71,7 @@ internal sealed class CommandQueue(Session session)
         return true;
     }
 
-    /// <summary>Finishes at least the first command.</summary>
+    /// <summary>Finishes at least the first command, unless that needs a further attempt.</summary>
     public ValueTask ExecuteAsync()
     {
         QueuedCommand first = _commands.Peek();
@@ -109,20 +112,78 @@ internal sealed class CommandQueue(Session session)
     // along. The primary may evaluate only the first commands; the others stay for the next group.
     private async ValueTask SendAsync(QueuedCommand first)
     {
+        if (first.IsOverLimit || Services.Sender.IsLarge(first.Data!))
+        {
+            await SendLargeAsync(first);
+            return;
+        }
+
         List<QueuedCommand> group = first.Data!.IsQuery
             ? Collect(static next => next.Data!.IsQuery)
             : Collect(static next => !IsPublish(next));
         PipelineOutcome outcome = await session.Pipelines.SendAsync([.. group.Select(static command => command.Data!)]);
-        if (outcome.Result is not { Results: var results })
+        if (outcome.Result is not { } result)
         {
-            Fail(group, outcome.Failure!);
+            // BullMQ marks a job as failed if the script that completes it gets an error.
+            bool isPatient =
+                first.WaitsSince is not null || group.Exists(static command => command.Data!.Cost == CostClass.Script);
+            if (!isPatient || !MayWait(first, outcome.Failure!))
+            {
+                Fail(group, outcome.Failure!);
+            }
+
             return;
         }
 
-        for (int i = 0; i < results.Length; i++)
+        OnAnswered(result, first.MayWrite);
+        for (int i = 0; i < result.Results.Length; i++)
         {
-            group[i].Result = results[i];
+            group[i].IsOverLimit = result.Results[i].IsOverLimit;
+            group[i].Result = group[i].IsOverLimit ? null : result.Results[i];
             group[i].IsForwarded = true;
+        }
+    }
+
+    private async ValueTask SendLargeAsync(QueuedCommand command)
+    {
+        command.IsForwarded = true;
+        PipelineOutcome outcome = await session.Pipelines.SendLargeAsync(command.Data!);
+        if (outcome.Result is { } result)
+        {
+            OnAnswered(result, command.MayWrite);
+            command.Result = result.Results[0];
+            return;
+        }
+
+        if (MayWait(command, outcome.Failure!))
+        {
+            // The other large command may do this one's work too, so the next attempt is a normal one again.
+            command.IsOverLimit &= outcome.Failure != Failure.LargeWriteRuns;
+            await Task.Delay(LargeRetryPause, Services.Cluster.Time);
+            return;
+        }
+
+        Fail([command], outcome.Failure!);
+    }
+
+    // Returns whether a command was refused because of a large command, and has time left for a further attempt.
+    private bool MayWait(QueuedCommand command, Failure failure)
+    {
+        if (failure != Failure.LargeWriteRuns && failure != Failure.LargeMustWait)
+        {
+            return false;
+        }
+
+        command.WaitsSince ??= Services.Cluster.Time.GetTimestamp();
+        return Services.Cluster.Time.GetElapsedTime(command.WaitsSince.Value) < Services.MaxWaitForLarge
+            && !session.Peer.Gone.IsCancellationRequested;
+    }
+
+    private void OnAnswered(PipelineResult result, bool mayHaveWritten)
+    {
+        if (result.HasManyKeys && mayHaveWritten)
+        {
+            Services.Tracker.InvalidateAll();
         }
     }
 
@@ -253,7 +314,7 @@ internal sealed class CommandQueue(Session session)
             MaxWork = MaxLocalWork + valueBytes,
         };
         CommandResult result = Services.Engine.Execute(command.Data!, keys);
-        command.Result = result.Status == CommandStatus.TooCostly ? null : result;
+        command.Result = result.Status == CommandStatus.TooCostly || result.IsOverLimit ? null : result;
         return keys.Work;
     }
 
@@ -299,7 +360,7 @@ internal sealed class CommandQueue(Session session)
 
     private void Fail(List<QueuedCommand> group, Failure failure)
     {
-        session.HasFailed = true;
+        session.HasFailed |= failure.IsClusterFailure;
         group.ForEach(command => command.Failure = failure);
     }
 }

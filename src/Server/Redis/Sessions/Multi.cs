@@ -8,6 +8,9 @@ internal sealed class Multi
 
     public int SizeBytes { get; private set; }
 
+    /// <summary>The approximate memory of the commands without their stored keys, in bytes.</summary>
+    public int ArgumentBytes { get; private set; }
+
     public int KeyCount { get; private set; }
 
     /// <summary>The database for the keys of the next command. A queued SELECT changes it.</summary>
@@ -19,6 +22,7 @@ internal sealed class Multi
         {
             QueuedCommands.Add(command);
             SizeBytes += command.Data?.SizeBytes ?? command.SizeBytes;
+            ArgumentBytes += command.SizeBytes;
             KeyCount += command.Keys.Length;
         }
     }
@@ -27,6 +31,7 @@ internal sealed class Multi
     {
         QueuedCommands = null;
         SizeBytes = 0;
+        ArgumentBytes = 0;
         KeyCount = 0;
     }
 }

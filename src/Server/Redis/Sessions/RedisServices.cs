@@ -77,6 +77,12 @@ internal sealed class RedisServices
     /// <summary>True if clients may delete all keys of database 0.</summary>
     public bool AllowsFlush { get; init; }
 
+    /// <summary>
+    /// The time for which a large command or a script waits for other large commands. It outlasts one of them, and the
+    /// pause after it.
+    /// </summary>
+    public TimeSpan MaxWaitForLarge { get; init; }
+
     /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
 

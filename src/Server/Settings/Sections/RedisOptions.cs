@@ -36,6 +36,20 @@ public sealed record RedisOptions
     public bool AllowFlush { get; set; }
 
     /// <summary>
+    /// The time limit of a large command, which runs alone and holds up all writes. Zero turns large commands off. Use
+    /// the same limit on all nodes and gateways.
+    /// </summary>
+    [Range(typeof(Duration), "00:00:00", "00:01:00")]
+    public Duration MaxCommandTime { get; set; } = new(TimeSpan.FromSeconds(15));
+
+    /// <summary>
+    /// The limit for the writes of a large command, and for its reply. It may read four times as much. Gateways ignore
+    /// it.
+    /// </summary>
+    [Range(typeof(ByteSize), "16 MiB", "128 MiB")]
+    public ByteSize MaxCommandBytes { get; set; } = ByteSize.FromMiB(128);
+
+    /// <summary>
     /// From 90 % of Data:MaxBytes on, the primary deletes the keys of these databases that were written longest ago.
     /// Gateways ignore it.
     /// </summary>
