@@ -8,9 +8,8 @@ namespace Diststore.Cli.Redis;
 /// <param name="latestExpiry">The target's latest expiry time, in Unix milliseconds.</param>
 internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long latestExpiry)
 {
-    // The limits of a node, from docs/redis.md.
+    // The limit of a node, from docs/redis.md.
     private const int MaxElementBytes = 4 << 20;
-    private const int MaxExpiryDays = 36_500;
 
     public static async Task<TargetLimits> ReadAsync(RedisServer target)
     {
@@ -20,7 +19,7 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
         }
 
         long maxStringBytes = await target.SettingAsync("proto-max-bulk-len") ?? MaxElementBytes;
-        long latestExpiry = await target.TimeAsync() + (MaxExpiryDays * TimeSpan.MillisecondsPerDay);
+        long latestExpiry = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
         return new TargetLimits(target, maxStringBytes, latestExpiry);
     }
 
@@ -36,7 +35,7 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
             return $"the string has more than {maxStringBytes:N0} bytes (Limits:MaxValueBytes)";
         }
 
-        return key.ExpiresAt > latestExpiry ? $"the key expires in more than {MaxExpiryDays:N0} days" : null;
+        return key.ExpiresAt > latestExpiry ? "the key expires after the year 9999" : null;
     }
 
     public string? Check(ValuePart part)

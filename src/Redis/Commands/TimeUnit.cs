@@ -1,4 +1,3 @@
-using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Commands;
@@ -26,11 +25,10 @@ internal sealed record TimeUnit(int Length, bool IsRelative)
             throw new CommandException($"ERR invalid expire time in '{context.Spec.Name}' command");
         }
 
-        if (unixMilliseconds - context.Now > (long)Write.MaxTimeToLive.TotalMilliseconds)
+        if (unixMilliseconds > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())
         {
             throw new CommandException(
-                $"ERR invalid expire time in '{context.Spec.Name}' command: "
-                    + $"the limit is {Write.MaxTimeToLive.Days} days from now"
+                $"ERR invalid expire time in '{context.Spec.Name}' command: it is after the year 9999"
             );
         }
 

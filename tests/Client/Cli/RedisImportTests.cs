@@ -169,7 +169,7 @@ public sealed partial class RedisImportTests
             $"SET {new string('\u00ff', 400)} 1",
             $"SET string {new string('x', (4 * MiB) + 1)}",
             $"RPUSH list {Numbers(1000)} {new string('x', (4 * MiB) + 1)}",
-            $"SET far 1 EX {36_501L * 86_400}",
+            "SET far 1 EXAT 253402300800",
             "SELECT 16",
             "SET beyond 1"
         );
@@ -178,7 +178,7 @@ public sealed partial class RedisImportTests
         AssertRun(refused, ExitCode.Refused, "", "2 keys cannot be copied, because the key is too long:");
         AssertRun(refused, ExitCode.Refused, "", "(Limits:MaxValueBytes):\n  database 0: string\n");
         AssertRun(refused, ExitCode.Refused, "", "an element has more than 4,194,304 bytes:\n  database 0: list\n");
-        AssertRun(refused, ExitCode.Refused, "", "36,500 days:\n  database 0: far\n");
+        AssertRun(refused, ExitCode.Refused, "", "the year 9999:\n  database 0: far\n");
         AssertRun(refused, ExitCode.Refused, "", "no database beyond 15:\n  database 16: beyond\n");
         AssertRun(await ImportAsync(redis.Port, node.RedisPort, "--force", "--dry-run"), ExitCode.Success, "1\t6\t0\n");
         Assert.Equal([":0"], await SendAsync(node.RedisPort, "DBSIZE"));

@@ -8,19 +8,19 @@ namespace Diststore.Server.Tests.Redis;
 public sealed class ExpiryTests
 {
     [Theory]
-    [InlineData("SET a new EX 3153600001")]
-    [InlineData("SET a new PX 3153600000001")]
-    [InlineData("SET a new EXAT 99999999999")]
-    [InlineData("SET a new PXAT 99999999999000")]
-    [InlineData("SETEX a 3153600001 new")]
-    [InlineData("PSETEX a 3153600000001 new")]
-    [InlineData("GETEX a EX 3153600001")]
-    [InlineData("EXPIRE a 3153600001")]
-    [InlineData("PEXPIRE a 3153600000001")]
-    [InlineData("EXPIREAT a 99999999999")]
-    [InlineData("PEXPIREAT a 99999999999000")]
-    [InlineData("EVAL return(redis.call('expire',KEYS[1],'3153600001')) 1 a")]
-    public async Task An_expiry_beyond_100_years_is_refused(string command)
+    [InlineData("SET a new EX 253402300800")]
+    [InlineData("SET a new PX 253402300800000")]
+    [InlineData("SET a new EXAT 253402300800")]
+    [InlineData("SET a new PXAT 253402300800000")]
+    [InlineData("SETEX a 253402300800 new")]
+    [InlineData("PSETEX a 253402300800000 new")]
+    [InlineData("GETEX a EX 253402300800")]
+    [InlineData("EXPIRE a 253402300800")]
+    [InlineData("PEXPIRE a 253402300800000")]
+    [InlineData("EXPIREAT a 253402300800")]
+    [InlineData("PEXPIREAT a 253402300800000")]
+    [InlineData("EVAL return(redis.call('expire',KEYS[1],'253402300800')) 1 a")]
+    public async Task An_expiry_after_the_year_9999_is_refused(string command)
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
@@ -29,6 +29,21 @@ public sealed class ExpiryTests
 
         Assert.StartsWith("-ERR invalid expire time", replies[1], StringComparison.Ordinal);
         Assert.Equal(["old", ":-1", ":1"], replies[2..]);
+    }
+
+    [Theory]
+    [InlineData(32_503_680_000_000)] // the year 3000
+    [InlineData(253_402_300_799_999)]
+    public async Task An_expiry_may_be_as_late_as_the_year_9999(long time)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync($"SET a 1 PXAT {time}", "RPUSH list 1 2", $"PEXPIREAT list {time}");
+
+        Assert.Equal(
+            ["1", $":{time}", "[list 1]", $":{time}", ":1"],
+            await client.SendAsync("GET a", "PEXPIRETIME a", "BLPOP list 0", "PEXPIRETIME list", "EXPIRE a 99999999999")
+        );
     }
 
     [Fact]
