@@ -36,7 +36,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     )]
     public async Task A_program_for_Node_prints_the_same(string script, string expected)
     {
-        await SkipWithoutAsync("npm", "--version");
+        await servers.SkipWithoutAsync("npm", "--version");
         (int exitCode, string output) = await servers.NodePackages;
         Assert.True(exitCode == 0, output);
         await CompareAsync(["node", script], servers.Node, expected);
@@ -62,7 +62,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     )]
     public async Task A_program_for_Python_prints_the_same(string script, string modules, string expected)
     {
-        await SkipWithoutAsync(Python, "-c", $"import {modules}");
+        await servers.SkipWithoutAsync(Python, "-c", $"import {modules}");
         await CompareAsync([Python, script], servers.Node, expected);
     }
 
@@ -100,7 +100,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     )]
     public async Task A_program_for_PHP_prints_the_same(string script, string libraries, string expected)
     {
-        await SkipWithoutAsync("php", "-r", $"new Redis(); {libraries}");
+        await servers.SkipWithoutAsync("php", "-r", $"new Redis(); {libraries}");
         await CompareAsync(["php", script], servers.Node, expected);
     }
 
@@ -140,7 +140,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [SkippableFact, Trait("Category", "long")]
     public async Task Sidekiq_prints_the_same()
     {
-        await SkipWithoutAsync("sidekiq", "--version");
+        await servers.SkipWithoutAsync("sidekiq", "--version");
         await CompareAsync(
             ["ruby", "sidekiq-jobs.rb"],
             servers.Node,
@@ -151,7 +151,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [SkippableFact, Trait("Category", "long")]
     public async Task A_program_for_Ruby_prints_the_same()
     {
-        await SkipWithoutAsync("ruby", "-e", "require 'redis'");
+        await servers.SkipWithoutAsync("ruby", "-e", "require 'redis'");
         await CompareAsync(["ruby", "redis-rb.rb"], servers.Node, "conflict: nil\ntransaction: [3, \"ab\"]");
     }
 
@@ -160,7 +160,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [InlineData(true)]
     public async Task The_command_line_of_Redis_prints_the_same(bool throughGateway)
     {
-        await SkipWithoutAsync("redis-cli", "--version");
+        await servers.SkipWithoutAsync("redis-cli", "--version");
         await CompareAsync(
             ["sh", "redis-cli.sh"],
             throughGateway ? servers.Gateway : servers.Node,
@@ -171,7 +171,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [SkippableFact, Trait("Category", "long")]
     public async Task The_benchmark_of_Redis_runs_its_default_list()
     {
-        await SkipWithoutAsync("redis-benchmark", "--version");
+        await servers.SkipWithoutAsync("redis-benchmark", "--version");
         await CompareAsync(["sh", "redis-benchmark.sh"], servers.Node, "\"MSET (10 keys)\"\n1000\n1000\n1\n0");
     }
 
@@ -182,7 +182,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [InlineData("", true)]
     public async Task StackExchange_Redis_returns_the_same(string options, bool throughGateway)
     {
-        await SkipWithoutAsync("redis-server", "--version");
+        await servers.SkipWithoutAsync("redis-server", "--version");
         string theirs = await UseStackExchangeAsync($"{servers.Redis}{options}");
         Assert.Contains(
             "transaction: False True 51\nlock: True False\nextend: False True True\nrelease: False True True",
@@ -275,17 +275,8 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
     private async Task CompareAspNetAsync(int version, string scenario, string expected)
     {
-        await SkipWithoutAsync("redis-server", "--version");
+        await servers.SkipWithoutAsync("redis-server", "--version");
         await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
-    }
-
-    private async Task SkipWithoutAsync(params string[] probe)
-    {
-        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
-        Skip.IfNot(
-            (await ChildProcess.RunAsync(servers.Scripts, probe)).ExitCode == 0,
-            $"a program or library is not installed: {string.Join(' ', probe)}"
-        );
     }
 
     // Without the expected text, a script that does nothing would pass.
@@ -348,6 +339,16 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
                 ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"],
                 InstallDeadline
             );
+
+        /// <summary>Skips the test if Redis is missing, or if a command fails.</summary>
+        internal async Task SkipWithoutAsync(params string[] probe)
+        {
+            Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+            Skip.IfNot(
+                (await ChildProcess.RunAsync(Scripts, probe)).ExitCode == 0,
+                $"a program or library is not installed: {string.Join(' ', probe)}"
+            );
+        }
 
         /// <inheritdoc/>
         public async Task InitializeAsync()

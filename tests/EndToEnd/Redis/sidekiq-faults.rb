@@ -1,6 +1,7 @@
-# A producer or a worker of Sidekiq, for JobLossTests. Arguments: see there.
+# A producer or a worker of Sidekiq, for JobLossTests and SidekiqLoad. Arguments: see JobLossTests.
 require "sidekiq"
 
+$stdout.sync = true # otherwise a killed producer would lose the errors that it has printed
 Redis.silence_deprecations = true # this Sidekiq is older than its redis-rb
 Sidekiq.logger.level = :warn
 
@@ -24,7 +25,7 @@ attempt = 0
 jobs.to_i.times do |number|
   sleep [began + number / per_second.to_f - Time.now, 0].max
   begin
-    id = "#{host}/#{attempt += 1}"
+    id = "#{host}/#{Process.pid}/#{attempt += 1}"
     Record.perform_async(id)
     File.write("acknowledged", "#{id}\n", mode: "a")
   rescue Redis::BaseError => error
