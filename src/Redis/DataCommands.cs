@@ -7,6 +7,9 @@ namespace Diststore.Redis;
 /// <summary>The commands that the engine evaluates. <c>docs/redis.md</c> lists them.</summary>
 internal static class DataCommands
 {
+    /// <summary>Clients decide by this version which commands they can use.</summary>
+    public const string RedisVersion = "7.4.0";
+
     public static CommandTable Table { get; } =
         new([
             .. StringCommands.Specs,

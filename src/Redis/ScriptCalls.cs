@@ -18,12 +18,13 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
         new DataCommandSpec("echo", 2, CommandFlags.Read, Ping),
         // WAIT reports 0 replicas, because the script's writes are not replicated yet.
         new DataCommandSpec("wait", 3, CommandFlags.Read, static context => context.Reply.Integer(0)),
+        new DataCommandSpec("info", -1, CommandFlags.Read, Info),
         new DataCommandSpec("select", 2, CommandFlags.Read),
     ]);
 
     // The other commands of sessions. Redis has another error for them than for an unknown name.
     private static readonly string[] RefusedCommands = (
-        "AUTH CLIENT COMMAND CONFIG DISCARD EXEC FLUSHALL FLUSHDB FUNCTION HELLO INFO MULTI PSUBSCRIBE PUBSUB "
+        "AUTH CLIENT COMMAND CONFIG DISCARD EXEC FLUSHALL FLUSHDB FUNCTION HELLO MULTI PSUBSCRIBE PUBSUB "
         + "PUNSUBSCRIBE QUIT RESET ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE "
         + "UNSUBSCRIBE UNWATCH WAITAOF"
     ).Split(' ');
@@ -78,6 +79,14 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
         {
             context.Reply.Status("PONG");
         }
+    }
+
+    // Scripts ask for the version. The other figures belong to the client's process, which the primary does not know.
+    private static void Info(CommandContext context)
+    {
+        bool isForServer = context.Count == 1 || (context.Count == 2 && context.OptionAt(1) == "SERVER");
+        CommandContext.Require(isForServer, "ERR a script can read only the section 'server' of INFO");
+        context.Reply.Bulk($"# Server\r\nredis_version:{DataCommands.RedisVersion}\r\nserver_name:diststore\r\n");
     }
 
     private void Select(CommandContext context)

@@ -11,6 +11,9 @@ internal sealed class LuaJson(Lua lua, LuaLimits limits)
 {
     private const int SlotsPerLevel = 4; // on Lua's stack
 
+    // JSON has no NaN, so cjson.lua replaces that word with a zero that no encoder writes.
+    private static ReadOnlySpan<byte> NotANumber => "-0E-000"u8;
+
     /// <summary>Lua passes a text and a depth limit. Pushes the value and returns true, or pushes the error.</summary>
     public bool Decode()
     {
@@ -81,8 +84,8 @@ internal sealed class LuaJson(Lua lua, LuaLimits limits)
             case JsonTokenType.String:
                 lua.PushBuffer(ReadString(ref reader));
                 break;
-            case JsonTokenType.Number when reader.TryGetInt64(out long integer):
-                lua.PushInteger(integer);
+            case JsonTokenType.Number when reader.ValueSpan.SequenceEqual(NotANumber):
+                lua.PushNumber(double.NaN);
                 break;
             case JsonTokenType.Number:
                 LuaValues.PushNumber(lua, reader.GetDouble());

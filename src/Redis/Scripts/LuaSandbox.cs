@@ -142,6 +142,9 @@ internal sealed class LuaSandbox
         _redisCall = null;
         _callReply.Clear();
         _lua.SetTop(0);
+        _lua.SetHook(null, LuaHookMask.Disabled, 0); // after a stopped script, the hook would fail each call
+        _lua.GetGlobal("clean_up");
+        _lua.PCall(0, 0, 0);
         if (_limits.Bytes > _bytesAfterCollection + MaxGarbageBytes)
         {
             Collect();

@@ -13,6 +13,7 @@ namespace Diststore.Redis.Scripts;
 /// </summary>
 internal sealed class LuaValues(Lua lua, LuaLimits limits)
 {
+    private const long MaxExactInteger = 1L << 53; // as in convert.lua
     private const int MaxReplyDepth = 100;
     private const int SlotsPerLevel = 8; // on Lua's stack
 
@@ -109,7 +110,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
     /// <summary>Pushes a number; a whole one as an integer. Otherwise it would end in ".0" as a text.</summary>
     public static void PushNumber(Lua lua, double number)
     {
-        if (double.IsInteger(number) && Math.Abs(number) < long.MaxValue)
+        if (double.IsInteger(number) && Math.Abs(number) <= MaxExactInteger)
         {
             lua.PushInteger((long)number);
         }

@@ -40,7 +40,7 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
         }
 
         CheckKeyCount(context);
-        string digest = name is "eval" or "eval_ro" ? CompileSource(context) : CompileStored(context);
+        string digest = name is "eval" or "eval_ro" ? CompileSource(context, context[1]) : CompileStored(context);
         ScriptFlags flags = _lua.FlagsOf(digest);
         bool isReadOnly = flags.IsReadOnly || name is "eval_ro" or "evalsha_ro";
         _lua.Run(context, digest, beginCalls(context, flags with { IsReadOnly = isReadOnly }));
@@ -52,14 +52,18 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
     private static DataCommandSpec ScriptSpec(string name, int arity) =>
         new($"script|{name}", arity, CommandFlags.Script, KeySpec: KeySpec.None);
 
-    private string CompileSource(CommandContext context)
+    private string CompileSource(CommandContext context, byte[] source, bool isKeptForGood = false)
     {
-        string digest = ScriptStore.DigestOf(context[1]);
-        _lua.Compile(context, digest, context[1]);
+        string digest = ScriptStore.DigestOf(source);
+        _lua.Compile(context, digest, source);
         var scripts = new ScriptStore(context.Keys);
-        if (!scripts.TryUse(digest))
+        if (isKeptForGood)
         {
-            scripts.AddRecent(digest, context[1]);
+            scripts.Load(digest, source);
+        }
+        else if (!scripts.TryUse(digest))
+        {
+            scripts.AddRecent(digest, source);
         }
 
         return digest;
@@ -91,13 +95,12 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
     private void Script(CommandContext context)
     {
         var scripts = new ScriptStore(context.Keys);
+        bool hasPrefix = context.Command.Scope!.AllowedPrefix.Length > 0;
         switch (context.OptionAt(1))
         {
             case "LOAD":
-                string digest = ScriptStore.DigestOf(context[2]);
-                _lua.Compile(context, digest, context[2]);
-                scripts.Load(digest, context[2]);
-                context.Reply.Bulk(digest);
+                // Otherwise an access token with a prefix could fill the room that all clients share.
+                context.Reply.Bulk(CompileSource(context, context[2], isKeptForGood: !hasPrefix));
                 break;
             case "EXISTS":
                 context.Reply.Array(context.Count - 2);
@@ -112,7 +115,7 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
                     context.Count == 2 || (context.Count == 3 && context.OptionAt(2) is "SYNC" or "ASYNC");
                 CommandContext.Require(hasValidOption, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
                 CommandContext.Require(
-                    context.Command.Scope!.AllowedPrefix.Length == 0,
+                    !hasPrefix,
                     "NOPERM all clients share the scripts, and this access token is only for keys with a prefix"
                 );
                 scripts.Flush();

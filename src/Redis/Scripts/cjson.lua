@@ -1,6 +1,4 @@
--- The library cjson. LuaJson.cs decodes. Unlike in Redis, integers keep all their digits, and keys are sorted.
-local cjson = { null = json_null }
-
+-- The library cjson. LuaJson.cs decodes. Unlike in Redis, keys are sorted.
 local DEFAULT_SETTINGS = {
   encode_max_depth = 1000,
   decode_max_depth = 1000,
@@ -21,33 +19,21 @@ for character, letter in pairs({ ['\b'] = 'b', ['\f'] = 'f', ['\n'] = 'n', ['\r'
   ESCAPES[character] = '\\' .. letter
 end
 
+-- Python writes these words for numbers. LuaJson.cs knows the text for NaN.
+local NUMBER_WORDS = { nan = '-0E-000', inf = '1e999', infinity = '1e999' }
+local QUOTE_ESCAPES = { ['\\"'] = '\\u0022', ['\\\\'] = '\\u005c' }
+
 local fail, type, gsub, number_type = convert.fail, type, string.gsub, math.type
 
--- A script changes the settings only for itself.
-local settings = DEFAULT_SETTINGS
+local settings -- of the library that is encoding
 
-local function reset()
-  settings = DEFAULT_SETTINGS
-end
-
-local function change(name, value)
+local function with_setting(former, name, value)
   local changed = {}
-  for other, former in next, settings do
-    changed[other] = former
+  for other, kept in next, former do
+    changed[other] = kept
   end
   changed[name] = value
-  settings = changed
-end
-
-for name, default in pairs(DEFAULT_SETTINGS) do
-  cjson[name] = function(value)
-    if value ~= nil and type(default) == 'number' then
-      change(name, convert.integer(value))
-    elseif value ~= nil then
-      change(name, value and value ~= 'off')
-    end
-    return settings[name]
-  end
+  return changed
 end
 
 local function number_text(number)
@@ -114,17 +100,62 @@ local function encode(value, depth)
   return '{' .. table.concat(parts, ',') .. '}'
 end
 
-function cjson.encode(value)
-  return encode(value, 1)
+local function number_of_word(word)
+  return NUMBER_WORDS[string.lower(word)]
 end
 
-function cjson.decode(text)
-  local max_depth = math.max(1, math.min(settings.decode_max_depth, DEFAULT_SETTINGS.decode_max_depth))
-  local value, has_failed = decode_json(convert.text(text), max_depth)
+-- Rewrites two things that Redis accepts, but JSON does not: words for numbers, and control characters in strings.
+local function to_strict_json(text)
+  text = gsub(text, '\\["\\]', QUOTE_ESCAPES) -- now each quote begins or ends a string
+  return (gsub(text, '([^"]*)("?[^"]*"?)', function(unquoted, quoted)
+    return gsub(unquoted, '%a+', number_of_word) .. gsub(quoted, '[\1-\31]', ESCAPES)
+  end))
+end
+
+local function decode(text, max_depth)
+  local value, has_failed = decode_json(text, max_depth)
+  if has_failed then
+    local strict = to_strict_json(text)
+    if strict ~= text then
+      value, has_failed = decode_json(strict, max_depth)
+    end
+  end
   if has_failed then
     fail('Expected valid JSON: %s', value)
   end
   return value
 end
 
-return { library = cjson, reset = reset }
+-- Returns a library with settings of its own, and a function that resets them.
+local function new_library()
+  local cjson, own = { null = json_null }, DEFAULT_SETTINGS
+
+  for name, default in pairs(DEFAULT_SETTINGS) do
+    cjson[name] = function(value)
+      if value ~= nil and type(default) == 'number' then
+        own = with_setting(own, name, convert.integer(value))
+      elseif value ~= nil then
+        own = with_setting(own, name, value and value ~= 'off')
+      end
+      return own[name]
+    end
+  end
+
+  function cjson.encode(value)
+    settings = own
+    return encode(value, 1)
+  end
+
+  function cjson.decode(text)
+    return decode(convert.text(text), math.max(1, math.min(own.decode_max_depth, DEFAULT_SETTINGS.decode_max_depth)))
+  end
+
+  function cjson.new()
+    return (new_library())
+  end
+
+  return cjson, function() own = DEFAULT_SETTINGS end
+end
+
+local library, reset = new_library()
+return { library = library, reset = reset }

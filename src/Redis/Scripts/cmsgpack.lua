@@ -183,7 +183,7 @@ function cmsgpack.unpack_limit(data, limit, offset)
     count = count + 1
     values[count], at = read(data, at)
   end
-  return at > #data and -1 or at - 1, table.unpack(values, 1, count)
+  return at > #data and -1 or at - 1, standard.unpack(values, 1, count)
 end
 
 function cmsgpack.unpack_one(data, offset)

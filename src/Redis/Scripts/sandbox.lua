@@ -1,4 +1,4 @@
--- Builds the globals that scripts see, and defines compile() and run() for LuaSandbox.cs, which limits memory and time.
+-- Builds the globals that scripts see, and defines compile(), run() and clean_up() for LuaSandbox.cs.
 -- The real globals are only for these files: one for each file, and one for each function of LuaSandbox.cs.
 --
 -- Nothing can interrupt an instruction or a function of C. These rules keep each of them short:
@@ -6,8 +6,9 @@
 --   2. A script gets only those functions of C that read a few arguments once. A table can hold one long string many
 --      times, so a loop in Lua converts the arguments of all others.
 --   3. Tables have a limited number of keys. If a function of C calls back in a loop, it calls a function of Lua.
+--      Otherwise it gets only a few elements of a script's table at a time.
 --   4. No code of a script runs while hooks are off: in a finalizer, or in the message handler for an error of a hook.
--- A script cannot change what the next script sees.
+-- A script cannot change what the next script sees, and none of its values outlive it.
 local MAX_SOURCE_BYTES = 256 << 10
 local MAX_JUMPS = 4000 -- the compiler resolves them in one step, which is quadratic
 local SOURCE_PIECE_BYTES = 128
@@ -18,18 +19,27 @@ local UNSUPPORTED_GLOBALS = { coroutine = true, getfenv = true, setfenv = true, 
 
 local fail, type, execute = convert.fail, type, execute
 
-local is_shared = {}
+local shared = {} -- the contents of each read-only table
 
 local function refuse_write()
   error(READ_ONLY_ERROR, 2)
 end
 
 local NO_METATABLE = setmetatable({}, { __newindex = refuse_write, __metatable = false })
-is_shared[NO_METATABLE] = true
+shared[NO_METATABLE] = {}
 
 local function read_only(values)
-  local view = setmetatable({}, { __index = values, __newindex = refuse_write, __metatable = NO_METATABLE })
-  is_shared[view] = true
+  -- pairs() must not return the contents, because a script could change them.
+  local function next_value(_, key)
+    return next(values, key)
+  end
+  local view = setmetatable({}, {
+    __index = values,
+    __newindex = refuse_write,
+    __pairs = function(self) return next_value, self end,
+    __metatable = NO_METATABLE,
+  })
+  shared[view] = values
   return view
 end
 
@@ -103,10 +113,10 @@ local globals = {
   next = next,
   pairs = pairs,
   rawequal = rawequal,
-  rawget = rawget,
   select = select,
   tostring = convert.to_text,
   type = type,
+  unpack = standard.unpack,
   bit = read_only(bit),
   cjson = read_only(cjson.library),
   cmsgpack = read_only(cmsgpack),
@@ -137,10 +147,6 @@ function globals.tonumber(value, base)
   return tonumber(digits, convert.integer(base))
 end
 
-function globals.unpack(list, first, last)
-  return table.unpack(list, convert.integer(first, 1), convert.integer(last, standard.table.getn(list)))
-end
-
 function globals.collectgarbage(option)
   return option == 'count' and collectgarbage('count') or 0
 end
@@ -152,9 +158,13 @@ end
 local function check_writable(values)
   if type(values) ~= 'table' then
     fail('bad argument (table expected, got %s)', type(values))
-  elseif is_shared[values] then
+  elseif shared[values] then
     error(READ_ONLY_ERROR, 3)
   end
+end
+
+function globals.rawget(values, key)
+  return rawget(shared[values] or values, key)
 end
 
 function globals.rawset(values, key, value)
@@ -163,8 +173,8 @@ function globals.rawset(values, key, value)
 end
 
 local METAMETHODS = {
-  '__add', '__call', '__concat', '__div', '__eq', '__index', '__le', '__lt', '__mod', '__mul', '__newindex', '__pow',
-  '__sub', '__tostring', '__unm',
+  '__add', '__call', '__concat', '__div', '__eq', '__le', '__lt', '__mod', '__mul', '__newindex', '__pow', '__sub',
+  '__tostring', '__unm',
 }
 
 -- The table gets a copy with the metamethods of Lua 5.1. So it has no finalizer, and no weak keys, which can make one
@@ -176,12 +186,20 @@ function globals.setmetatable(values, metatable)
   end
 
   local copy = { __metatable = rawget(metatable, '__metatable') or metatable }
+
+  -- A constructor often sets __index after it has called setmetatable.
+  function copy.__index(object, key)
+    local method = rawget(metatable, '__index')
+    if type(method) == 'function' then
+      return method(object, key)
+    end
+    return method and method[key]
+  end
+
   for _, name in ipairs(METAMETHODS) do
     local method = rawget(metatable, name)
     if type(method) == 'function' then
       copy[name] = function(...) return method(...) end
-    elseif method and name == '__index' then
-      copy[name] = function(_, key) return method[key] end
     elseif method and name == '__newindex' then
       copy[name] = function(_, key, value) method[key] = value end
     end
@@ -281,7 +299,7 @@ function compile(source)
   return flags['no-writes'], flags['allow-oom'], script or 'ERR Error compiling script (new function): ' .. problem
 end
 
-local running_digest
+local running_script, running_digest
 
 -- The message handler. Returns the reply for an error, with the line of the script.
 local function describe(problem)
@@ -301,17 +319,23 @@ end
 
 -- Returns the protocol that the script has chosen, and its result.
 function run(script, digest, seed, keys, arguments)
-  protocol, running_digest = 2, digest
+  protocol, running_script, running_digest = 2, script, digest
   globals.KEYS, globals.ARGV = keys, arguments
   math.randomseed(seed)
-  cjson.reset()
-  debug.setupvalue(script, 1, environment) -- an earlier run may have assigned to _ENV
   local has_succeeded, result = xpcall(script, describe)
   if not has_succeeded and type(result) ~= 'table' then
     result = describe(result) -- an error in the handler, or for lack of memory
   end
-  globals.KEYS, globals.ARGV = nil, nil
   return protocol, result
+end
+
+-- Drops all that a script has left. run() cannot do that, because it ends with a script that is stopped.
+function clean_up()
+  if running_script then
+    debug.setupvalue(running_script, 1, environment) -- the script may have assigned to _ENV
+    running_script, globals.KEYS, globals.ARGV = nil, nil, nil
+    cjson.reset()
+  end
 end
 
 -- LuaLimits.cs recognizes a buffer by the userdata just before it. The first buffer also creates a metatable.

@@ -1,13 +1,16 @@
 -- The libraries string, table and math, as in Lua 5.1. See sandbox.lua for the rules that keep each step short.
-local MAX_ELEMENTS = 1 << 22 -- of a table with holes; a full one of this length exceeds the memory
+
+-- The most elements that one call of C reads or moves. To find a hole, it may have to pass all keys of the table.
+local ELEMENTS_PER_STEP = 256
 
 local fail, normalize_number = convert.fail, convert.normalize_number
 local number, integer, text_of = convert.number, convert.integer, convert.text
-local type, select, number_type = type, select, math.type
+local type, select, number_type, move, min = type, select, math.type, table.move, math.min
 
 -- Strings -------------------------------------------------------------------------------------------------------------
 
 local strings = { find = patterns.find, match = patterns.match, gmatch = patterns.gmatch, gsub = patterns.gsub }
+strings.gfind = patterns.gmatch
 for _, name in ipairs({ 'len', 'lower', 'reverse', 'upper' }) do
   local native = string[name]
   strings[name] = function(text)
@@ -85,12 +88,9 @@ debug.setmetatable('', string_metatable)
 
 local tables = {}
 
--- Returns the length of a table, which a function of C is going to walk.
 function tables.getn(list)
   if type(list) ~= 'table' then
     fail('bad argument (table expected, got %s)', type(list))
-  elseif #list > MAX_ELEMENTS then
-    fail('the table is too long')
   end
   return #list
 end
@@ -107,19 +107,46 @@ function tables.insert(list, ...)
 
   local position, value = ...
   position = integer(position)
-  if position >= 1 and position <= length then
-    table.insert(list, position, value)
-  else
-    list[position] = value
+  if position >= 1 then
+    while length - position >= ELEMENTS_PER_STEP do
+      local first = length - ELEMENTS_PER_STEP + 1
+      move(list, first, length, first + 1)
+      length = first - 1
+    end
+    move(list, position, length, position + 1)
   end
+  list[position] = value
 end
 
 function tables.remove(list, position)
   local length = tables.getn(list)
   position = integer(position, length)
-  if position >= 1 and position <= length then
-    return table.remove(list, position)
+  if position < 1 or position > length then
+    return
   end
+
+  local value = list[position]
+  for target = position, length - 1, ELEMENTS_PER_STEP do
+    move(list, target + 1, target + min(ELEMENTS_PER_STEP, length - target), target)
+  end
+  list[length] = nil
+  return value
+end
+
+local function unpack(list, first, last)
+  first, last = integer(first, 1), integer(last, tables.getn(list))
+  local count = last - first + 1
+  if count <= ELEMENTS_PER_STEP then
+    return table.unpack(list, first, last)
+  end
+
+  -- The copy begins with a slot for each element, so its holes are found at once. Its size is odd, because LuaLimits.cs
+  -- would take some even sizes for the keys of a table.
+  local copy = { table.unpack({}, 1, count | 1) }
+  for done = 0, count - 1, ELEMENTS_PER_STEP do
+    move(list, first + done, first + min(done + ELEMENTS_PER_STEP, count) - 1, done + 1, copy)
+  end
+  return table.unpack(copy, 1, count)
 end
 
 function tables.sort(list, less)
@@ -201,6 +228,19 @@ function maths.modf(x)
   return normalize_number(whole), normalize_number(fraction)
 end
 
+function maths.frexp(x)
+  local mantissa, exponent = number(x) + 0.0, 0
+  if mantissa ~= 0 and math.abs(mantissa) < math.huge then
+    while math.abs(mantissa) >= 1 do
+      mantissa, exponent = mantissa / 2, exponent + 1
+    end
+    while math.abs(mantissa) < 0.5 do
+      mantissa, exponent = mantissa * 2, exponent - 1
+    end
+  end
+  return normalize_number(mantissa), exponent
+end
+
 for name, choose in pairs({ min = math.min, max = math.max }) do
   maths[name] = function(...)
     local values = table.pack(...)
@@ -225,4 +265,4 @@ function maths.randomseed(seed)
   math.randomseed(integer(seed))
 end
 
-return { string = strings, table = tables, math = maths }
+return { string = strings, table = tables, math = maths, unpack = unpack }

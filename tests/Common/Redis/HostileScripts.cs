@@ -11,6 +11,11 @@ internal static class HostileScripts
     private const string Long = "local s = ('x'):rep(1e3):rep(1e3) ";
     private const string Forever = "function() while true do end end";
 
+    // The length is two million, and the search for a hole passes thousands of keys that collide.
+    private const string Holes =
+        "local t = {1, 1, nil, 1, 1, nil, nil, 1, 1} for i = 4, 21 do t[2^i] = 1 end "
+        + "for i = 2000, 5000 do t[i * 4095] = 1 end ";
+
     public static (string Script, string Reason)[] All { get; } =
     [
         ("redis.call('set', KEYS[1], 1) while true do end", Time),
@@ -36,7 +41,12 @@ internal static class HostileScripts
         ($"{Long}local t = {{}} for i = 1, 1e4 do t[i] = s end table.sort(t)", Time),
         ("local a, b = ('\\0'):rep(1e6), ('\\0'):rep(1e6) while a <= b do end", Time),
         ($"local a = ('\\0'):rep(1e3):rep(6e3) {string.Concat(Enumerable.Repeat("if a < a then end ", 1000))}", Time),
-        ("local t = {} for i = 60, 0, -1 do t[1 << i] = 1 end table.insert(t, 1, 1)", "the table is too long"),
+        ("local t = {} for i = 60, 0, -1 do t[1 << i] = 1 end table.insert(t, 1, 1)", Time),
+        ($"{Holes}table.insert(t, 1, 1)", Time),
+        ($"{Holes}table.remove(t, 1)", Time),
+        ($"{Holes}return unpack(t, 1, 9e5)", Time),
+        ($"{Holes}table.sort(t, function() end)", Time),
+        ($"{Holes}return table.concat(t)", "string expected"),
         ("local t = {} t[1], t[2] = t, t return t", Either),
         ("local t = {} for i = 1, 9 do t[i] = t end return cmsgpack.pack(t)", Either),
         ("return #cjson.decode('[' .. ('[],'):rep(1e3):rep(4e3) .. '1]')", Either),

@@ -15,7 +15,7 @@ namespace Diststore.Server.Tests.Redis;
 public sealed class ScriptFunctionTests
 {
     // Before you add a function of C, read its source: sandbox.lua says which work the limits cover.
-    private const string ReviewedNatives = "assert error getmetatable ipairs next pairs rawequal rawget select type";
+    private const string ReviewedNatives = "assert error getmetatable ipairs next pairs rawequal select type";
 
     // Runs after the sandbox's files. Returns the names of a script's functions, with "=" before those of C.
     private const string Walk = """
@@ -81,11 +81,22 @@ public sealed class ScriptFunctionTests
     [InlineData(@"cmsgpack.unpack('\x81\xa1t\xcb\x42\x78\xbc\xfe\x56\x80\0\0').t .. ''", "1700000000000")]
     [InlineData(@"cmsgpack.pack({b = {}, a = 200}) == '\x82\xa1a\xcc\xc8\xa1b\x90'", "true")]
     [InlineData(
-        """cjson.encode(cjson.decode('{"b":{},"a":[null,1.0,0.5,1234567890123456789,"\\u0041/\\n"]}'))""",
-        """{"a":[null,1,0.5,1234567890123456789,"A\/\n"],"b":{}}"""
+        """cjson.encode(cjson.decode('{"b":{},"a":[null,1.0,0.5,1234567890123456,"\\u0041/\\n"]}'))""",
+        """{"a":[null,1,0.5,1234567890123456,"A\/\n"],"b":{}}"""
     )]
     [InlineData(@"cjson.decode(cjson.encode('\255\0""')) == '\255\0""', (pcall(cjson.decode, '[1] x'))", "true false")]
     [InlineData("setmetatable({}, {__index = {a = 1}}).a, loadstring('return 2')()", "1 2")]
+    [InlineData("cjson.decode('[1234567890123456789]')[1] == tonumber('1234567890123456789')", "true")]
+    [InlineData("cjson.encode(cjson.decode('1234567890123456789'))", "1.2345678901235e+18")]
+    [InlineData("unpack(cjson.decode('[Infinity, -Infinity, 1e2, true]'))", "inf -inf 100 true")]
+    [InlineData("cjson.decode('NaN') ~= cjson.decode('NaN'), (pcall(cjson.decode, '[NaNa]'))", "true false")]
+    [InlineData("""cjson.encode(cjson.decode('[\n"\\\\", "NaN\\"\n\t",\n1]'))""", """["\\","NaN\"\n\t",1]""")]
+    [InlineData("cjson.new().encode_max_depth(1), cjson.encode({{1}}), cjson.new().decode('2')", "1 [[1]] 2")]
+    [InlineData("rawget(_G, 'cjson') == cjson, rawget(_G, 'os'), rawget({7}, 1)", "true nil 7")]
+    [InlineData("(function() for name, x in pairs(math) do if name == 'huge' then return x end end end)()", "inf")]
+    [InlineData("(function(m) local t = setmetatable({}, m) m.__index = {a = 1} return t.a end)({})", "1")]
+    [InlineData("('a b'):gfind('%a')(), math.frexp(0), math.frexp(2^-1074), math.frexp(-12)", "a 0 0.5 -0.75 4")]
+    [InlineData("select('#', unpack({}, 1, 3 << 15)), select(299, unpack({[300] = 1}, 2, 301))", "98304 1 nil")]
     [InlineData("xpcall(function() error('a', 0) end, function(e) return e .. 'b' end)", "false ab")]
     [InlineData("#('x'):rep(3 << 20), #(''):rep(1e15)", "3145728 0")] // as large as the places for 131,072 keys
     public void An_expression_returns(string expression, string expected)
@@ -108,6 +119,7 @@ public sealed class ScriptFunctionTests
     [InlineData("rawset(_G, 'x', 1)", "return tostring(pcall(function() return x end))", "false")]
     [InlineData("rawset(string, 'len', 1)", "return type(string.len)", "function")]
     [InlineData("getmetatable('').__index.len = 1", "return type(('').len)", "function")]
+    [InlineData("select(2, pairs(string)).len = 1", "return type(string.len)", "function")]
     [InlineData("table.insert(redis, 1)", "return type(redis[1])", "nil")]
     [InlineData("cjson.encode_max_depth(1)", "return cjson.encode({{1}})", "[[1]]")]
     [InlineData("redis.setresp(3)", "return false", "$-1")]
@@ -117,6 +129,42 @@ public sealed class ScriptFunctionTests
         Run(first);
 
         Assert.Contains(expected, Run(next), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("return 1")]
+    [InlineData("error('no')")]
+    [InlineData("return ('x'):rep(1e9)")]
+    public void The_values_of_a_script_do_not_outlive_it(string ending)
+    {
+        const string Kibibytes = "return gcinfo()";
+        Run(Kibibytes); // a later compilation could drop the other script
+
+        Run($"local error = error KEYS[1] = ('x'):rep(1e7) _ENV = ('y'):rep(1e7) {ending}");
+
+        Assert.Matches(@"^:\d{1,3}\r", Run(Kibibytes));
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(256)]
+    [InlineData(257)]
+    [InlineData(258)]
+    [InlineData(513)]
+    [InlineData(300_000)]
+    public void Elements_move_in_a_list_of_any_length(int length)
+    {
+        string script = $$"""
+            local t = {}
+            for i = 1, {{length}} do t[i] = i end
+            table.insert(t, 1, 0)
+            for i, value in ipairs({unpack(t)}) do assert(value == i - 1) end
+            assert(table.remove(t, 1) == 0)
+            for i, value in ipairs(t) do assert(value == i) end
+            return select('#', unpack(t))
+            """;
+
+        Assert.Equal($":{length}\r\n", Run(script));
     }
 
     [Fact]

@@ -42,6 +42,9 @@ public sealed class ScriptTests
     [InlineData("return redis.error_reply('MY a\\r\\nb')", "-MY a  b")]
     [InlineData("return redis.sha1hex('')", "da39a3ee5e6b4b0d3255bfef95601890afd80709")]
     [InlineData("return {#redis.call('time'), redis.call('ping'), redis.call('echo', 1)}", "[:2 +PONG 1]")]
+    [InlineData("redis.call('set', 'k', 1) return redis.call('dbsize')", ":1")]
+    [InlineData("return redis.call('info', 'server'):match('redis_version:(%S+)')", DataCommands.RedisVersion)]
+    [InlineData("return redis.call('info', 'memory')", "-ERR a script can read only the section 'server'")]
     [InlineData("return redis.call('eval', 'return 1', 0)", "-ERR This Redis command is not allowed")]
     [InlineData("return redis.call('watch', 'k')", "-ERR This Redis command is not allowed")]
     [InlineData("return redis.call('\\2', '')", "-ERR Unknown Redis command")]
@@ -79,7 +82,7 @@ public sealed class ScriptTests
             }
         }
 
-        Assert.Equal(["echo", "ping", "select", "time", "wait"], others.Order());
+        Assert.Equal(["echo", "info", "ping", "select", "time", "wait"], others.Order());
     }
 
     [Fact]
@@ -279,6 +282,31 @@ public sealed class ScriptTests
 
         Assert.StartsWith(expected, Evaluate(keys, "EVAL", script, "0"), StringComparison.Ordinal);
         Assert.StartsWith("-NOPERM", Evaluate(keys, "SCRIPT", "FLUSH"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_token_with_a_prefix_loads_scripts_that_can_be_dropped()
+    {
+        var store = new MemoryStore(Guid.NewGuid(), new TestTime());
+        var keys = new KeySpace([], default, new TestTime(), new Random(0)) { Store = store.OpenSnapshot() };
+        var scripts = new ScriptStore(keys);
+        var engine = new CommandEngine();
+        Load("--0", prefix: "");
+
+        for (int i = 0; i <= ScriptStore.MaxRecentScripts + 1; i++)
+        {
+            Load($"--{i}", prefix: "own/");
+        }
+
+        Assert.True(scripts.Contains(DigestOf("--0")));
+        Assert.False(scripts.Contains(DigestOf("--1")));
+        Assert.True(scripts.Contains(DigestOf("--2")));
+
+        void Load(string script, string prefix)
+        {
+            byte[][] arguments = ["SCRIPT"u8.ToArray(), "LOAD"u8.ToArray(), Encoding.UTF8.GetBytes(script)];
+            engine.Execute(new ClientCommand(arguments, [], Scope: new KeyScope(0, prefix)), keys);
+        }
     }
 
     // A busy machine may reach the limit of time, which changes nothing.

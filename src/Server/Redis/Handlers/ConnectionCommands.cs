@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Sessions;
@@ -128,7 +129,7 @@ internal static class ConnectionCommands
         reply.Protocol = (int)protocol;
         reply.Map(pairs: 7);
         reply.Bulks("server", "redis");
-        reply.Bulks("version", ServerInfo.RedisVersion);
+        reply.Bulks("version", DataCommands.RedisVersion);
         reply.Bulk("proto");
         reply.Integer(protocol);
         reply.Bulk("id");

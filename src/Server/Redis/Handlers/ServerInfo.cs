@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Stores;
+using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
@@ -15,9 +16,6 @@ namespace Diststore.Server.Redis.Handlers;
 /// </summary>
 internal sealed class ServerInfo(Session session)
 {
-    /// <summary>Clients decide by this version which commands they can use.</summary>
-    public const string RedisVersion = "7.4.0";
-
     /// <summary>The longest wait of INFO and CONFIG for the primary. Clients send these while they connect.</summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(1);
 
@@ -109,7 +107,8 @@ internal sealed class ServerInfo(Session session)
         {
             "Server" =>
             [
-                $"redis_version:{RedisVersion}\r\nredis_mode:{Mode}\r\nserver_name:diststore\r\narch_bits:64",
+                $"redis_version:{DataCommands.RedisVersion}",
+                $"redis_mode:{Mode}\r\nserver_name:diststore\r\narch_bits:64",
                 $"process_id:{Environment.ProcessId}",
                 $"uptime_in_seconds:{(long)Uptime.TotalSeconds}",
                 $"uptime_in_days:{Uptime.Days}",
