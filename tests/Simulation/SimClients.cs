@@ -239,11 +239,11 @@ internal sealed class SimClients(
             WriteOutcome.Replaced or WriteOutcome.Deleted => OperationOutcome.Existed,
             WriteOutcome.NotFound => OperationOutcome.Absent,
             WriteOutcome.ConditionFailed => OperationOutcome.Refused,
-            WriteOutcome.Unavailable => null,
+            WriteOutcome.Unavailable or WriteOutcome.Busy => null,
             _ => OperationOutcome.Unknown,
         };
         attempt.HadNoEffect =
-            result?.Outcome is WriteOutcome.Unavailable or WriteOutcome.NotFound or WriteOutcome.ConditionFailed;
+            outcome is null || result?.Outcome is WriteOutcome.NotFound or WriteOutcome.ConditionFailed;
         if (outcome is null)
         {
             return null;

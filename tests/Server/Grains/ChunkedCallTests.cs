@@ -61,7 +61,7 @@ public sealed class ChunkedCallTests : IDisposable
                 }
 
                 Task<Chunk> exchange = await _grain.StartNew(() => _calls.ExchangeAsync(chunk, _ => result.Task));
-                _time.Advance(TimeSpan.FromSeconds(1));
+                _time.AdvanceSeconds(1);
                 return await exchange;
             },
             "request"
@@ -96,7 +96,7 @@ public sealed class ChunkedCallTests : IDisposable
         await Assert.ThrowsAsync<NodeNotFoundException>(BeginAsync);
         for (int i = 0; i < 2; i++)
         {
-            _time.Advance(TimeSpan.FromSeconds(10));
+            _time.AdvanceSeconds(10);
             await _grain.StartNew(static () => { }); // runs after the continuations of the timers
         }
 
