@@ -334,7 +334,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default) =>
-        RunWithinWriteLimitAsync(request.SizeBytes, () => WriteAndCacheAsync(request, cancellationToken));
+        RunWithinWriteLimitAsync(WriteForwardingLimiter.BytesOf(request), () =>
+            WriteAndCacheAsync(request, cancellationToken)
+        );
 
     private async ValueTask<WriteResult> RunWithinWriteLimitAsync(int bytes, Func<ValueTask<WriteResult>> write)
     {

@@ -56,9 +56,14 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         catch (WorkLimitException limit)
         {
             string subject = client?.QueuedCommands is null ? "ERR the command" : "EXECABORT the transaction";
-            string setting = keys.Limits.IsLarge && limit.Setting is not null ? $" ({limit.Setting})" : "";
+            string setting = limit.Kind switch
+            {
+                LimitKind.Time when keys.Limits.IsLarge => " (Redis:MaxCommandTime)",
+                LimitKind.Bytes when keys.Limits.IsLarge => " (Redis:MaxCommandBytes)",
+                _ => "",
+            };
             CommandResult error = ErrorOf($"{subject} was stopped and has changed nothing: {limit.Message}{setting}");
-            return error with { IsOverLimit = limit.Setting is not null };
+            return error with { IsOverLimit = limit.Kind != LimitKind.Fixed };
         }
         catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
         {

@@ -1,9 +1,22 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes.Writes;
 
 namespace Diststore.Core.Tests;
 
 public sealed class ConcurrencyLimiterTests
 {
+    [Fact]
+    public void A_large_command_does_not_count_against_the_forwarded_writes()
+    {
+        var request = new CommandRequest([
+            [new ResumeTask(TaskKind.DropTree, "id")],
+        ]);
+
+        Assert.Equal(request.SizeBytes, WriteForwardingLimiter.BytesOf(request));
+        Assert.Equal(0, WriteForwardingLimiter.BytesOf(request with { IsLarge = true }));
+    }
+
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     [Fact]

@@ -127,6 +127,7 @@ internal sealed class CacheAdmission(CacheTable table)
         if (page.RequiresReset || page.Timeline != Timeline || CompleteThrough is null)
         {
             Clear();
+            _unknownChangesThrough = page.Timeline == Timeline ? _unknownChangesThrough : LogPosition.Zero;
             Timeline = page.Timeline;
             CompleteThrough = page.Through;
             _remembersAllAfterSequence = page.Through.Sequence;

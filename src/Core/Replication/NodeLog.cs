@@ -197,7 +197,7 @@ internal static partial class NodeLog
     [LoggerMessage(
         63,
         LogLevel.Warning,
-        "A large command has held up all writes for {Time}; SLOWLOG names it. The next one may begin after {Pause}"
+        "A large command has held up all writes for {Time}; see SLOWLOG at its client's node. Large writes pause for {Pause}"
     )]
     public static partial void LargeWriteEnded(this ILogger log, TimeSpan time, TimeSpan pause);
 }

@@ -1,4 +1,3 @@
-using Diststore.Core.Model.Entries;
 using Diststore.Redis.Types;
 
 namespace Diststore.Redis.Commands;

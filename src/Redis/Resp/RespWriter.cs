@@ -79,7 +79,7 @@ internal sealed class RespWriter(int protocol = 2)
     {
         if ((long)Length + reply.Length > MaxBytes)
         {
-            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB", CommandLimits.BytesSetting);
+            throw new WorkLimitException($"its reply has more than {MaxBytes >> 20} MiB", LimitKind.Bytes);
         }
 
         _bytes.Write(reply);

@@ -43,7 +43,7 @@ internal sealed class LuaLimits
     private CommandClock? _clock;
     private TimeSpan _beganAt; // on _clock, as if the earlier scripts of a transaction were part of this one
     private CommandLimits _limits = CommandLimits.Normal;
-    private bool _hasCalled; // true after the first redis.call of the script
+
     private long _bytesBefore;
     private int _instructionsBetweenChecks;
     private bool _isInLua;
@@ -76,7 +76,7 @@ internal sealed class LuaLimits
         _current = this;
         _clock = keys.Clock;
         _limits = keys.Limits;
-        _hasCalled = false;
+
         _beganAt = _clock.Read() - _clock.ScriptTime;
         _bytesBefore = Bytes;
         CheckEvery(MaxInstructionsBetweenChecks);
@@ -88,7 +88,7 @@ internal sealed class LuaLimits
     /// </summary>
     public void OnCalled(TimeSpan commandTime)
     {
-        _hasCalled = true;
+        _clock!.HasScriptCalled = true;
         if (!_limits.IsLarge)
         {
             _beganAt += commandTime;
@@ -174,7 +174,7 @@ internal sealed class LuaLimits
         long growth = isNew ? size : size - formerSize;
         if (growth > 0 && Bytes + growth - _bytesBefore > _limits.LuaBytes)
         {
-            StopAtLimit($"it needs more than {_limits.LuaBytes >> 20} MiB of memory", CommandLimits.BytesSetting);
+            StopAtLimit($"it needs more than {_limits.LuaBytes >> 20} MiB of memory", LimitKind.Bytes);
         }
 
         // Small blocks are never refused, because each refusal collects all garbage.
@@ -233,13 +233,13 @@ internal sealed class LuaLimits
     {
         if (_clock!.Read() - _beganAt > _limits.LuaTime)
         {
-            StopAtLimit($"it runs for more than {_limits.LuaTime.TotalMilliseconds} ms", CommandLimits.TimeSetting);
+            StopAtLimit($"it runs for more than {_limits.LuaTime.TotalMilliseconds} ms", LimitKind.Time);
         }
     }
 
     // A script without a call is not slow because of the data, so it gets no second attempt.
-    private void StopAtLimit(string reason, string? setting = null) =>
-        Stop(new WorkLimitException(reason, _hasCalled || _limits.IsLarge ? setting : null));
+    private void StopAtLimit(string reason, LimitKind kind = LimitKind.Fixed) =>
+        Stop(new WorkLimitException(reason, _clock!.HasScriptCalled || _limits.IsLarge ? kind : LimitKind.Fixed));
 
     // From now on, each instruction and each call fails. So pcall cannot keep the script running.
     private void Stop(Exception reason)

@@ -52,7 +52,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
             {
                 throw new WorkLimitException(
                     $"a call has more than {maxBytes >> 20} MiB of arguments",
-                    CommandLimits.BytesSetting
+                    LimitKind.Bytes
                 );
             }
         }

@@ -272,6 +272,10 @@ internal sealed class Dispatcher(Session session)
         CommandContext.RequireNoError(error);
         KeyScope? scope = dataSpec.Has(CommandFlags.Scans) ? new(database, prefix) : null;
         command.Data = dataSpec.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
+        CommandContext.Require(
+            mayBeLarge || !session.Services.Sender.IsLarge(command.Data),
+            "ERR the arguments of this command are too long"
+        );
     }
 
     private void OnRefused(QueuedCommand command, in RespRequest request)

@@ -76,7 +76,7 @@ public sealed class BoundsTests
         using Wire client = await server.ConnectAsync();
 
         Assert.EndsWith(
-            "Redis:MaxCommandTime is zero",
+            "large commands are turned off",
             (await client.SendAsync("MULTI", $"SET a {Largest}", $"SET b {Largest}", "EXEC"))[^1],
             StringComparison.Ordinal
         );

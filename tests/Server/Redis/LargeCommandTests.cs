@@ -3,6 +3,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Nodes;
 using Diststore.Redis;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.Logging;
@@ -32,7 +33,6 @@ public sealed class LargeCommandTests
 
         Assert.Equal([":1", ":2", ":3", $":{MiB}"], replies);
         Assert.Equal(1, _gate.LargeRuns);
-        Assert.Contains("EVAL", await client.AskAsync("SLOWLOG GET 1"), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -58,6 +58,55 @@ public sealed class LargeCommandTests
             await client.AskAsync(Eval("redis.call('set', 'a', 1) while true do end"))
         );
         Assert.Empty(await server.KeysAsync());
+        Assert.Equal(":3", await client.AskAsync("SLOWLOG LEN"));
+    }
+
+    [Fact]
+    public async Task A_call_of_an_earlier_script_of_the_transaction_counts_too()
+    {
+        await using TestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync(
+            "MULTI",
+            Eval("redis.call('get', 'a')"),
+            Eval("while true do end"),
+            "EXEC"
+        );
+
+        Assert.EndsWith("(Redis:MaxCommandTime)", replies[^1], StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_script_goes_on_waiting_if_the_other_client_of_its_request_has_gone()
+    {
+        int refusals = 0;
+        var firstMayEnd = new TaskCompletionSource();
+        await using TestServer server = await StartAsync(store: node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+            {
+                await firstMayEnd.Task;
+                if (request.Pipelines.Length == 1)
+                {
+                    return await node.WriteAsync(request);
+                }
+
+                Interlocked.Increment(ref refusals);
+                return new WriteResult(WriteOutcome.Busy, Version: default, Node: "", RefusalText.LargeWriteRuns);
+            },
+        });
+        PipelineSender sender = server.RedisServices.Sender;
+        using var gone = new CancellationTokenSource();
+        await gone.CancelAsync();
+
+        Task<PipelineOutcome> first = sender.WriteAsync([TestCommands.Parse("INCR a")]);
+        Task<PipelineOutcome> leaving = sender.WriteAsync([TestCommands.Parse("INCR b")], clientGone: gone.Token);
+        Task<PipelineOutcome> script = sender.WriteAsync([TestCommands.Parse("EVAL return(1) 0")]);
+        firstMayEnd.SetResult();
+        await Task.WhenAll(first, leaving, script);
+
+        Assert.Equal(refusals > 0 ? Failure.LargeWriteRuns : null, (await script).Failure);
     }
 
     [Fact]
@@ -92,6 +141,11 @@ public sealed class LargeCommandTests
         Assert.Contains(
             "at most 10000 keys",
             await client.AskAsync($"BLPOP {string.Join(' ', keys)} 1"),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "too long",
+            await client.AskAsync($"XREAD BLOCK 1 STREAMS a b c {value} {value} {value}"),
             StringComparison.Ordinal
         );
         Assert.Contains(

@@ -1,4 +1,5 @@
 using System.Net;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Replication;
 using Diststore.Redis.Types;
 using Diststore.Server.Settings;
@@ -318,6 +319,7 @@ public sealed class SettingsTests
             Warnings = read.Warnings,
             Version = read.Version,
             Commands = read.Commands,
+            LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
             CommandThread = read.CommandThread,
             NewQueryThread = read.NewQueryThread,
             ClusterKeys = read.ClusterKeys,

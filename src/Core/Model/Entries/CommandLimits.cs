@@ -19,12 +19,6 @@ public sealed record CommandLimits(
     bool IsLarge = false
 )
 {
-    /// <summary>The name of the setting for the times of large commands.</summary>
-    public const string TimeSetting = "Redis:MaxCommandTime";
-
-    /// <summary>The name of the setting for the sizes of large commands.</summary>
-    public const string BytesSetting = "Redis:MaxCommandBytes";
-
     /// <summary>The limits of a first attempt.</summary>
     public static CommandLimits Normal { get; } =
         new(

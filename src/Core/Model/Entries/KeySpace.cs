@@ -255,7 +255,7 @@ public sealed class KeySpace
         {
             throw limit < Limits.Time
                 ? new TooCostlyException()
-                : new WorkLimitException($"it takes more than {limit.TotalSeconds} s", CommandLimits.TimeSetting);
+                : new WorkLimitException($"it takes more than {limit.TotalSeconds} s", LimitKind.Time);
         }
     }
 
@@ -424,10 +424,7 @@ public sealed class KeySpace
         _readBytes += bytes;
         if (_readBytes > Math.Max(Limits.ReadBytes, 2 * MaxValueBytes))
         {
-            throw new WorkLimitException(
-                $"it reads more than {Limits.ReadBytes >> 20} MiB",
-                CommandLimits.BytesSetting
-            );
+            throw new WorkLimitException($"it reads more than {Limits.ReadBytes >> 20} MiB", LimitKind.Bytes);
         }
     }
 
@@ -437,10 +434,7 @@ public sealed class KeySpace
         _writtenBytes += bytes;
         if (_writtenBytes > Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes))
         {
-            throw new WorkLimitException(
-                $"it writes more than {Limits.WrittenBytes >> 20} MiB",
-                CommandLimits.BytesSetting
-            );
+            throw new WorkLimitException($"it writes more than {Limits.WrittenBytes >> 20} MiB", LimitKind.Bytes);
         }
     }
 

@@ -75,11 +75,12 @@ internal static class RefusalText
     public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string ExpiryPending = "some of these keys have expired, but their deletes are pending; try again";
-    public const string LargeIsOff = "this command has too many keys or bytes, and Redis:MaxCommandTime is zero";
+    public const string LargeIsOff = "this command has too many keys or bytes, and large commands are turned off";
 
     public const string LargeWriteRuns = "a large command is running; try again";
 
-    public const string LargeMustWait = "a large command must wait after the previous one; try again";
+    public const string LargeMustWait =
+        "large commands pause after the previous one; try again later, or send smaller ones";
 
     public const string QuotaReached =
         "the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node";

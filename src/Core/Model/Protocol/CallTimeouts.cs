@@ -13,7 +13,7 @@ public static class CallTimeouts
     public const string Limit = "00:00:05";
 
     /// <summary>
-    /// The longest wait for the answer to a large command: above the highest <c>Redis:MaxCommandTime</c> plus all
+    /// The longest wait for the answer to a large command: above the highest time limit that can be set, plus all
     /// allowances. A node that fails ends the wait earlier, see <see cref="ITransport.CallInChunksAsync"/>.
     /// </summary>
     public static readonly TimeSpan LargeCommand = TimeSpan.FromMinutes(5);

@@ -33,6 +33,13 @@ public sealed class WriteForwardingLimiter(
     private readonly ConcurrencyLimiter _small = new(MaxSmallBytes, MaxWaiting, timeout, time, options);
     private readonly ConcurrencyLimiter _large = new(MaxLargeBytes, MaxWaiting, timeout, time, options);
 
+    /// <summary>
+    /// Returns the size with which a request counts. A large command does not count, because it travels in chunks, and
+    /// would keep other writes waiting for as long as it runs.
+    /// </summary>
+    public static int BytesOf(PrimaryRequest request) =>
+        request is CommandRequest { IsLarge: true } ? 0 : request.SizeBytes;
+
     /// <summary>Waits until a write of this size may be forwarded. Returns false if it is rejected.</summary>
     public ValueTask<bool> AcquireAsync(int bytes) => LimiterFor(bytes).AcquireAsync(bytes);
 

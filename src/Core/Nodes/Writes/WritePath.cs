@@ -145,7 +145,7 @@ internal sealed class WritePath(
             return await CallAsync(view, () => WriteAsPrimaryAsync(view, request, clientGone), timeout, clientGone);
         }
 
-        int bytes = request.Request.SizeBytes;
+        int bytes = WriteForwardingLimiter.BytesOf(request.Request);
         if (!await _limiter.AcquireAsync(bytes))
         {
             return new WriteReply(WriteOutcome.Busy, Version: default, view, WriteForwardingLimiter.RejectionMessage);

@@ -170,9 +170,14 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             return IdempotencyRecord.Replay(record.Value, token.Fingerprint);
         }
 
-        return IdempotencyRecord.PipelinesOf(record.Value) is { } pipelines
-            ? new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines)
-            : new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
+        if (IdempotencyRecord.PipelinesOf(record.Value) is not { } pipelines)
+        {
+            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
+        }
+
+        // The keys of a large command were not read ahead, so their versions are unknown.
+        pipelines = Array.ConvertAll(pipelines, pipeline => pipeline with { HasManyKeys = write.IsLarge });
+        return new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines);
     }
 
     private WriteEvaluation? RefusalIfRecordsAreFull(PrimaryRequest request) =>

@@ -39,11 +39,14 @@ internal sealed class LargeWriteSlot(NodeContext context)
     /// <summary>Frees the slot, and begins the pause in which only normal writes run.</summary>
     public void Release(long beganAt)
     {
-        if (Write!.Evaluation is { IsReplay: false, Pipelines: [_] } evaluation)
+        TimeSpan time = context.TimeSince(beganAt);
+        WriteEvaluation? evaluation = Write!.Evaluation;
+        _endedAt = context.Timestamp;
+        _pause = evaluation is { IsOverLimit: true } ? PauseFactorAtLimit * time : time;
+
+        // The others have only asked for a position or for an outcome.
+        if (evaluation is null or { IsReplay: false, Pipelines: [_] })
         {
-            TimeSpan time = context.TimeSince(beganAt);
-            _endedAt = context.Timestamp;
-            _pause = evaluation.IsOverLimit ? PauseFactorAtLimit * time : time;
             context.Log.LargeWriteEnded(time, _pause);
         }
 

@@ -284,7 +284,8 @@ internal sealed class WriteLoop(
             bool isTimeUp = Usage.IsQuotaReached
                 ? elapsed >= MaxUrgentEvictionTime && steps >= MinUrgentEvictionSteps
                 : elapsed >= MaxEvictionTime;
-            if (hasFailed || (isTimeUp && !_queue.IsEmpty))
+            bool hasWaitingWrite = !_queue.IsEmpty || Large.Write is not null;
+            if (hasFailed || (isTimeUp && hasWaitingWrite))
             {
                 return;
             }

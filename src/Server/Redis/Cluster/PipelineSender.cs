@@ -226,7 +226,8 @@ internal sealed class PipelineSender
             return await FenceAsync(request.Pipelines, token, coalesced.Began);
         }
 
-        return outcome.Failure!.IsNothingDone ? new RequestOutcome(Results: []) : outcome;
+        bool maySendAgain = outcome.Failure!.IsNothingDone && outcome.Failure != Failure.LargeWriteRuns;
+        return maySendAgain ? new RequestOutcome(Results: []) : outcome;
     }
 
     // Makes sure that a request cannot take effect later.
