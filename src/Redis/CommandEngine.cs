@@ -33,7 +33,11 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
-            _ => command is ImmediateReply { Reply: not null } or DeleteKeys { Keys: not null } or DiscardUnackedPops,
+            _ => command
+                is ImmediateReply { Reply: not null }
+                    or DeleteKeys { Keys: not null }
+                    or DiscardUnackedPops
+                    or SetEventFlags,
         };
 
     /// <inheritdoc/>
@@ -180,6 +184,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 break;
             case DeleteKeys delete:
                 reply.Integer(delete.Keys.Count(keys.Delete));
+                break;
+            case SetEventFlags events:
+                keys.SetEventFlags(events.Flags);
                 break;
             case ExtendAckDeadline extend:
                 UnackedPops.Extend(keys, extend.Id);

@@ -52,6 +52,13 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal("[+PONG :43]", (await redis.SendAsync("MULTI", "PING", "INCR count", "EXEC"))[^1]);
         Assert.Equal("43", await redis.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 count"));
 
+        // The gateway polls the primary for keyspace events through any node.
+        using Wire subscriber = await Wire.ConnectAsync(gateway.RedisPort);
+        Assert.Equal("+OK", await redis.AskAsync("CONFIG SET notify-keyspace-events K$"));
+        await subscriber.AskAsync("SUBSCRIBE __keyspace@0__:count");
+        await redis.AskAsync("INCR count");
+        Assert.Equal("[message __keyspace@0__:count incrby]", await subscriber.ReadAsync());
+
         await redis.AskAsync("WATCH count");
         await gateway.PostAsync("/", "count", "0");
         Assert.Equal("*-1", (await redis.SendAsync("MULTI", "LINDEX jobs 7", "EXEC"))[^1]);

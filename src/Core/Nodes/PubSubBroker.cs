@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Replication;
@@ -18,6 +19,11 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
     /// Limits the total size of the messages that not all sessions have confirmed yet. Further messages are refused.
     /// </summary>
     public const int MaxBytes = 16 << 20;
+
+    /// <summary>
+    /// Limits the keyspace events that not all their sessions have confirmed yet: about 50,000. Further ones are lost.
+    /// </summary>
+    public const int MaxEventBytes = 4 << 20;
 
     /// <summary>Limits the number of sessions, and of remembered publishers.</summary>
     public const int MaxProcesses = 4096;
@@ -48,8 +54,10 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
     // with an unknown outcome. So a request with a lower number was delayed. It is refused, because its messages would
     // arrive after newer ones. Above MaxProcesses publishers, the one that was added first is forgotten.
     private readonly OrderedDictionary<Guid, long> _highestNumberByPublisher = [];
-    private long _unconfirmedBytes;
-    private Delivery _lastDelivery = new([]); // sessions confirm in order, so this one is confirmed last
+
+    // Apart, so that a flood of events refuses no message, and closes no session.
+    private readonly Backlog _messages = new();
+    private readonly Backlog _events = new();
 
     /// <summary>
     /// Closes all sessions if this node is not the primary. Another primary may have delivered messages meanwhile.
@@ -65,18 +73,24 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
     /// <summary>
     /// Delivers the messages of a committed batch. They cannot be refused any more. So if they would exceed
     /// <see cref="MaxBytes"/>, all sessions are closed, which tells the subscribers that they have missed messages.
-    /// Returns false if there is no session.
+    /// Keyspace events come in a call of their own. Returns false if there is no session.
     /// </summary>
     public bool OnCommitted(Message[] messages)
     {
         CloseSilentSessions();
-        var delivery = new Delivery(messages);
-        if (_unconfirmedBytes > 0 && _unconfirmedBytes + delivery.Bytes > MaxBytes)
+        if (messages is [{ Event: not KeyEventFlags.None }, ..])
+        {
+            EnqueueEvents(messages);
+            return _sessions.Count > 0;
+        }
+
+        var delivery = new Delivery(messages, _messages);
+        if (_messages.Bytes > 0 && _messages.Bytes + delivery.Bytes > MaxBytes)
         {
             CloseAll();
         }
 
-        EnqueueForSessions(delivery);
+        Enqueue(delivery, [.. _sessions.Values]);
         return _sessions.Count > 0;
     }
 
@@ -96,6 +110,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         if (session is not null)
         {
             session.ActivePolls++;
+            session.EventSwitch = Math.Max(session.EventSwitch, request.EventSwitch);
         }
 
         try
@@ -112,8 +127,11 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
                 case MessageRequestKind.Publish:
                     return await PublishAsync(request);
                 case MessageRequestKind.Drain:
-                    await WaitForSessionsAsync(_lastDelivery);
+                    await WaitForSessionsAsync(_messages.Last);
                     return Done;
+                case MessageRequestKind.StartEvents:
+                    await WaitForSessionsAsync(_events.Last);
+                    return session is null ? new MessageReply(MessageOutcome.Gap) : Done;
                 case MessageRequestKind.Join:
                     return Join();
                 case MessageRequestKind.Poll:
@@ -190,9 +208,9 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
 
     private async Task<MessageReply> PublishAsync(MessageRequest request)
     {
-        var delivery = new Delivery(request.Messages ?? []);
+        var delivery = new Delivery(request.Messages ?? [], _messages);
         bool isLate = request.Number < _highestNumberByPublisher.GetValueOrDefault(request.Id);
-        if (isLate || _unconfirmedBytes + delivery.Bytes > MaxBytes)
+        if (isLate || _messages.Bytes + delivery.Bytes > MaxBytes)
         {
             return new MessageReply(MessageOutcome.Refused);
         }
@@ -208,15 +226,15 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         }
 
         CloseSilentSessions();
-        EnqueueForSessions(delivery);
+        Enqueue(delivery, [.. _sessions.Values]);
         await WaitForSessionsAsync(delivery);
         return Done with { Receivers = [.. delivery.Receivers] };
     }
 
-    private async Task WaitForSessionsAsync(Delivery delivery)
+    private async Task WaitForSessionsAsync(Delivery? delivery)
     {
         long began = context.Timestamp;
-        while (delivery.UnconfirmedSessions > 0 && context.TimeSince(began) < PublishWait)
+        while (delivery?.UnconfirmedSessions > 0 && context.TimeSince(began) < PublishWait)
         {
             // Wakes several times within MaxSilence, to close the silent sessions whose confirmation will never come.
             await delivery.Confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping);
@@ -224,13 +242,23 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
         }
     }
 
-    private void EnqueueForSessions(Delivery delivery)
+    private void EnqueueEvents(Message[] events)
     {
-        if (delivery.Messages.Length > 0 && _sessions.Count > 0)
+        var delivery = new Delivery(events, _events);
+        if (_events.Bytes + delivery.Bytes > MaxEventBytes)
         {
-            BrokerSession[] sessions = [.. _sessions.Values];
-            _lastDelivery = delivery;
-            _unconfirmedBytes += delivery.Bytes;
+            delivery = new Delivery([Message.LostEvents], _events);
+        }
+
+        Enqueue(delivery, [.. _sessions.Values.Where(static session => long.IsOddInteger(session.EventSwitch))]);
+    }
+
+    private static void Enqueue(Delivery delivery, BrokerSession[] sessions)
+    {
+        if (delivery.Messages.Length > 0 && sessions.Length > 0)
+        {
+            delivery.Backlog.Last = delivery;
+            delivery.Backlog.Bytes += delivery.Bytes;
             delivery.UnconfirmedSessions = sessions.Length;
             foreach (BrokerSession session in sessions)
             {
@@ -292,7 +320,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
 
     // Records that one session is done with these deliveries. For each message of the deliveries, in order, receivers
     // has the number of subscribers that got the message in the session's process.
-    private void Confirm(Delivery[] deliveries, int[] receivers)
+    private static void Confirm(Delivery[] deliveries, int[] receivers)
     {
         int next = 0;
         foreach (Delivery delivery in deliveries)
@@ -306,7 +334,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
             delivery.UnconfirmedSessions--;
             if (delivery.UnconfirmedSessions == 0)
             {
-                _unconfirmedBytes -= delivery.Bytes;
+                delivery.Backlog.Bytes -= delivery.Bytes;
                 delivery.Confirmed.NotifyAll();
             }
         }
@@ -355,13 +383,27 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
 
         public int ActivePolls { get; set; }
 
+        /// <summary>The highest <see cref="MessageRequest.EventSwitch"/> so far.</summary>
+        public long EventSwitch { get; set; }
+
         /// <summary>The timestamp at which the last poll ended.</summary>
         public long PolledAt { get; set; }
     }
 
-    // The messages of one publish request, on their way to all sessions.
-    private sealed class Delivery(Message[] messages)
+    // The deliveries of one kind that not all their sessions have confirmed yet.
+    private sealed class Backlog
     {
+        public long Bytes { get; set; }
+
+        /// <summary>The newest delivery. Sessions confirm in order, so this one is confirmed last.</summary>
+        public Delivery? Last { get; set; }
+    }
+
+    // The messages of one publish request or batch, on their way to the sessions.
+    private sealed class Delivery(Message[] messages, Backlog backlog)
+    {
+        public Backlog Backlog => backlog;
+
         public Message[] Messages => messages;
 
         public int Bytes { get; } = messages.Sum(static message => message.SizeBytes);

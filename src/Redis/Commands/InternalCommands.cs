@@ -22,6 +22,10 @@ internal sealed record DeleteKeys([property: Id(0)] string[] Keys) : Command
     public override CostClass Cost => CostClass.Light;
 }
 
+/// <summary>Stores the cluster's flags for keyspace events.</summary>
+[GenerateSerializer, Immutable, Alias("redis.seteventflags")]
+internal sealed record SetEventFlags([property: Id(0)] KeyEventFlags Flags) : Command;
+
 /// <summary>Deletes one of the <see cref="UnackedPops"/>, because its client has the elements.</summary>
 [GenerateSerializer, Immutable, Alias("redis.ackpop")]
 internal sealed record AckPop([property: Id(0)] string Id) : Command

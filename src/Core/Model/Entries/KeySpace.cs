@@ -1,3 +1,4 @@
+using System.Text;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 
@@ -18,6 +19,9 @@ public sealed class KeySpace
     /// The <see cref="Work"/> of a look-up in memory, besides that for the bytes of its key and value.
     /// </summary>
     public const int LookupWork = 512;
+
+    /// <summary>The most keyspace events that a batch collects. So many exceed the limit of the broker anyway.</summary>
+    internal const int MaxEvents = 1 << 16;
 
     private const int WorkBetweenClockReadings = 16 << 10;
 
@@ -111,6 +115,12 @@ public sealed class KeySpace
 
     /// <summary>The messages to publish after the commit.</summary>
     internal List<Message> Messages { get; } = [];
+
+    /// <summary>Selects the keyspace events that are collected.</summary>
+    internal KeyEventFlags EventFlags { get; set; }
+
+    /// <summary>The keyspace events to publish after the commit.</summary>
+    internal List<Message> Events { get; } = [];
 
     /// <summary>The keys that have got a tombstone because they had expired.</summary>
     internal List<string> ExpiredKeys { get; } = [];
@@ -233,6 +243,33 @@ public sealed class KeySpace
     }
 
     /// <summary>
+    /// Emits a keyspace event after the batch is committed, if its class is turned on. It counts against no limit.
+    /// </summary>
+    /// <param name="eventClass">The class.</param>
+    /// <param name="name">The name of the event, such as <c>del</c>.</param>
+    /// <param name="key">The stored key.</param>
+    public void Notify(KeyEventFlags eventClass, string name, string key)
+    {
+        KeyEventFlags channels = EventFlags & KeyEventFlags.Channels;
+
+        // A rollback can make room again, and keeps the events of expired keys. So these are never left out.
+        bool hasRoom = Events.Count < MaxEvents || eventClass == KeyEventFlags.Expired;
+        if (channels != KeyEventFlags.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
+        {
+            Events.Add(
+                new Message(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(name), Event: channels | eventClass)
+            );
+        }
+    }
+
+    /// <summary>Stores the cluster's flags for keyspace events. No rollback may follow.</summary>
+    public void SetEventFlags(KeyEventFlags flags)
+    {
+        Put(SystemKeys.EventFlags, IntegerValue.Format((long)flags));
+        EventFlags = flags;
+    }
+
+    /// <summary>
     /// Adds to <see cref="Work"/>, and throws if the command has used up its work or its time. Each loop that can take
     /// long must call this.
     /// </summary>
@@ -278,6 +315,7 @@ public sealed class KeySpace
             _writtenBytes,
             NewTrees.Count,
             Messages.Count,
+            Events.Count,
             HasRemovedElements
         );
     }
@@ -315,6 +353,11 @@ public sealed class KeySpace
         NewTrees.RemoveRange(counters.Trees, NewTrees.Count - counters.Trees);
         Messages.RemoveRange(counters.Messages, Messages.Count - counters.Messages);
         HasRemovedElements = counters.HasRemovedElements;
+
+        // Expired keys keep their tombstones.
+        List<Message> undone = Events[counters.Events..];
+        Events.RemoveRange(counters.Events, undone.Count);
+        Events.AddRange(undone.Where(static message => message.Event.HasFlag(KeyEventFlags.Expired)));
     }
 
     /// <summary>Begins the next command, which has limits of its own.</summary>
@@ -364,6 +407,7 @@ public sealed class KeySpace
         // No rollback undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
         _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1);
         ExpiredKeys.Add(key);
+        Notify(KeyEventFlags.Expired, "expired", key);
         return StateOf(key);
     }
 
@@ -445,6 +489,7 @@ public sealed class KeySpace
         long WrittenBytes,
         int Trees,
         int Messages,
+        int Events,
         bool HasRemovedElements
     );
 

@@ -23,6 +23,9 @@ public static class SystemKeys
     /// </summary>
     public const string ShortIdempotencyExpiredThrough = "\0void-short";
 
+    /// <summary>The system key of the cluster's <see cref="KeyEventFlags"/>. Its value is a number, as decimal text.</summary>
+    public const string EventFlags = "\0k";
+
     /// <summary>The lowest key that is not a system key.</summary>
     public const string FirstUserKey = "\u0001";
 
@@ -105,11 +108,15 @@ public static class SystemKeys
         HasPrefix(key, TaskPrefix) ? (TaskKind)(key[TaskPrefix.Length] - '0') : TaskKind.None;
 
     /// <summary>
-    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks and scripts. Each master
-    /// purges idempotency records at its own time, so the digest cannot cover those.
+    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks, scripts and the flags of
+    /// events. Each master purges idempotency records at its own time, so the digest cannot cover those.
     /// </summary>
     public static bool IsInDigest(string key) =>
-        !IsSystem(key) || IsPage(key) || HasPrefix(key, TaskPrefix) || HasPrefix(key, ScriptPrefix);
+        !IsSystem(key)
+        || IsPage(key)
+        || HasPrefix(key, TaskPrefix)
+        || HasPrefix(key, ScriptPrefix)
+        || key == EventFlags;
 
     /// <summary>Formats a key for logs and error messages. A page is named with the id of its tree.</summary>
     public static string NameOf(string key)

@@ -23,13 +23,21 @@ public interface IMessageBus
 /// the channel.
 /// </param>
 /// <param name="IsSharded">True for <c>SPUBLISH</c>, whose channels are apart from those of <c>PUBLISH</c>.</param>
+/// <param name="Event">
+/// For a keyspace event, its class and its kinds of channels. <paramref name="Channel"/> is then the stored key in
+/// UTF-8, and <paramref name="Payload"/> the event's name.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.message")]
 public sealed record Message(
     [property: Id(0)] byte[] Channel,
     [property: Id(1)] byte[]? Payload,
-    [property: Id(2)] bool IsSharded = false
+    [property: Id(2)] bool IsSharded = false,
+    [property: Id(3)] KeyEventFlags Event = KeyEventFlags.None
 )
 {
+    /// <summary>Takes the place of keyspace events for which the primary has no room.</summary>
+    public static Message LostEvents { get; } = new(Channel: [], Payload: null, Event: KeyEventFlags.Channels);
+
     /// <summary>Its approximate memory including its slot in a queue, in bytes.</summary>
     public int SizeBytes => (2 * Command.ArgumentOverheadBytes) + Channel.Length + (Payload?.Length ?? 0);
 }
@@ -53,6 +61,12 @@ public enum MessageRequestKind
 
     /// <summary>Waits like a publisher, until all sessions have confirmed the messages so far.</summary>
     Drain = 4,
+
+    /// <summary>
+    /// Makes a session get keyspace events. Waits until the earlier ones are confirmed, so that a new subscriber gets
+    /// none of those.
+    /// </summary>
+    StartEvents = 5,
 }
 
 /// <summary>A request of a process to the primary.</summary>
@@ -67,13 +81,17 @@ public enum MessageRequestKind
 /// </param>
 /// <param name="Messages">The messages to publish.</param>
 /// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
+/// <param name="EventSwitch">
+/// Odd while the session wants keyspace events. It rises with each change, so that a delayed request has no effect.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.messagerequest")]
 public sealed record MessageRequest(
     [property: Id(0)] MessageRequestKind Kind,
     [property: Id(1)] Guid Id = default,
     [property: Id(2)] long Number = 0,
     [property: Id(3)] Message[]? Messages = null,
-    [property: Id(4)] int[]? Receivers = null
+    [property: Id(4)] int[]? Receivers = null,
+    [property: Id(5)] long EventSwitch = 0
 )
 {
     /// <summary>

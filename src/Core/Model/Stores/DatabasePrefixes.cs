@@ -1,4 +1,5 @@
 using System.Globalization;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Stores;
 
@@ -70,6 +71,7 @@ public sealed record KeyCounts([property: Id(0)] long[] Values)
 /// <param name="EvictedKeys">The keys that the primary has evicted since it took its role.</param>
 /// <param name="InSync">The size of the in-sync set.</param>
 /// <param name="EvictableDatabases">The databases from which the primary evicts.</param>
+/// <param name="EventFlags">The cluster's flags for keyspace events.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keytotals")]
 public sealed record KeyTotals(
     [property: Id(0)] KeyCounts Counts,
@@ -77,5 +79,6 @@ public sealed record KeyTotals(
     [property: Id(2)] long MaxBytes,
     [property: Id(3)] long EvictedKeys,
     [property: Id(4)] int InSync,
-    [property: Id(5)] int[] EvictableDatabases
+    [property: Id(5)] int[] EvictableDatabases,
+    [property: Id(6)] KeyEventFlags EventFlags = KeyEventFlags.None
 );

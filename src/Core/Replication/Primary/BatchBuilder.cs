@@ -59,7 +59,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         AssignVersions();
 
         var transaction = (Transaction)write.Request;
-        var evaluator = new TransactionEvaluator(this, keys);
+        var evaluator = new TransactionEvaluator(this, keys, write.IsEviction);
         WriteEvaluation? full = RefusalIfRecordsAreFull(transaction);
         WriteEvaluation evaluation = evaluator.FindRefusal(transaction) ?? full ?? evaluator.Perform(transaction);
         bool needsRecord = evaluation.Wrote || transaction.IsRepeat;

@@ -78,7 +78,8 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             context.Settings.DataMaxBytes,
             primary.Eviction.EvictedKeys,
             primary.View.InSyncSet.Count(),
-            [.. context.Settings.EvictableDatabases]
+            [.. context.Settings.EvictableDatabases],
+            primary.Writes.EventFlags
         );
         return new ListResult(IsAvailable: true, Keys: [], Next: null, state.Applied, context.Name, Totals: totals);
     }

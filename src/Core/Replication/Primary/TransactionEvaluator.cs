@@ -9,7 +9,7 @@ namespace Diststore.Core.Replication.Primary;
 /// Evaluates the transactions of a batch. Each writes all of its entries or none, and gets its versions at once,
 /// because each entry needs its own ETag. <see cref="BatchPlanner"/> has read all that they need.
 /// </summary>
-internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys)
+internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bool isEviction)
 {
     private const string NumberContentType = "text/plain";
 
@@ -107,8 +107,25 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys)
             keys.Put(operation.Key, value, live.Format, operation.Kind == WriteKind.Touch ? expiresAt : live.ExpiresAt);
         }
 
+        Notify(operation.Key, isDeleted: value is null);
         batch.AssignVersions();
         return new OperationResult(outcome, batch.LastPosition, sum);
+    }
+
+    private void Notify(string key, bool isDeleted)
+    {
+        if (isEviction)
+        {
+            keys.Notify(KeyEventFlags.Evicted, "evicted", key);
+        }
+        else if (isDeleted)
+        {
+            keys.Notify(KeyEventFlags.Generic, "del", key);
+        }
+        else
+        {
+            keys.Notify(KeyEventFlags.Strings, "set", key);
+        }
     }
 
     // Returns the key's value after an operation that is possible; null for a delete.

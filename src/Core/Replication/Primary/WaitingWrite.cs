@@ -26,6 +26,9 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
 
     public Task<WriteReply> Reply => _reply.Task;
 
+    /// <summary>True if its deletes are evictions.</summary>
+    public bool IsEviction { get; init; }
+
     /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
     public WriteTrace? Trace { get; init; }
 

@@ -61,6 +61,9 @@ internal sealed class WriteLoop(
 
     public LargeWriteSlot Large { get; } = new(context);
 
+    /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
+    public KeyEventFlags EventFlags { get; private set; }
+
     /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
     public PrimaryProblems Problems
     {
@@ -200,6 +203,8 @@ internal sealed class WriteLoop(
         }
 
         _inFlight = null;
+        Entry? eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);
+        EventFlags = eventFlags is null ? KeyEventFlags.None : (KeyEventFlags)SystemKeys.ReadSequence(eventFlags);
         primary.SetReady();
         await MakeRoomAsync();
         while (!primary.HasEnded)
@@ -272,7 +277,7 @@ internal sealed class WriteLoop(
         while (primary.CanAcknowledgeWrites && await NextStepForRoomAsync() is { } step)
         {
             MasterView view = primary.View;
-            var write = new WaitingWrite(step);
+            var write = new WaitingWrite(step) { IsEviction = step is Transaction };
             await WriteBatchAsync([write]);
             WriteReply reply = await write.Reply;
             primary.Eviction.OnDone(reply);
@@ -375,13 +380,24 @@ internal sealed class WriteLoop(
         }
 
         _inFlight = null;
-        context.Instruments.EntriesExpired(evaluated.ExpiredKeys);
-        if (evaluated.Messages.Length > 0 && !onPublished(evaluated.Messages))
+        OnCommitted(evaluated.Keys, writes);
+
+        AnswerIfAcknowledgeable(writes);
+    }
+
+    private void OnCommitted(KeySpace keys, List<WaitingWrite> writes)
+    {
+        EventFlags = keys.EventFlags;
+        context.Instruments.EntriesExpired(keys.ExpiredKeys.Count);
+        if (keys.Events.Count > 0)
+        {
+            onPublished([.. keys.Events]);
+        }
+
+        if (keys.Messages.Count > 0 && !onPublished([.. keys.Messages]))
         {
             writes.ForEach(static write => write.ClearPendingMessages());
         }
-
-        AnswerIfAcknowledgeable(writes);
     }
 
     // Evaluates the writes that fit into one batch. Returns null if this node may not order the batch.
@@ -414,6 +430,7 @@ internal sealed class WriteLoop(
         {
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             IsQuotaReached = usage.IsQuotaReached,
+            EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
         var builder = new BatchBuilder(keys, logEnd, usage) { Timeline = view.Timeline };
@@ -441,7 +458,7 @@ internal sealed class WriteLoop(
             _evaluationTime += context.TimeSince(beganAt);
         }
 
-        return new EvaluatedBatch(view, logEnd, builder.ToBatch(), [.. keys.Messages], keys.ExpiredKeys.Count);
+        return new EvaluatedBatch(view, logEnd, builder.ToBatch(), keys);
     }
 
     // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts after
@@ -583,13 +600,7 @@ internal sealed class WriteLoop(
     }
 
     // The result of writes that were evaluated in a view and at an end of the log. Batch is null if they wrote nothing.
-    private sealed record EvaluatedBatch(
-        MasterView View,
-        LogPosition LogEnd,
-        Batch? Batch,
-        Message[] Messages,
-        int ExpiredKeys
-    );
+    private sealed record EvaluatedBatch(MasterView View, LogPosition LogEnd, Batch? Batch, KeySpace Keys);
 
     // A batch that is in the log and not applied yet, with the writes that wait for it.
     private sealed record InFlightBatch(List<WaitingWrite> Writes, long BeganAt, BatchTrace? Trace = null);

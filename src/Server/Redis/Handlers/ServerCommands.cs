@@ -1,3 +1,4 @@
+using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
@@ -42,7 +43,7 @@ internal static class ServerCommands
         new("command|info", -2, DescribeCommands),
         new("command|list", 2, ListCommands),
         new("command|count", 2, static (_, _, reply) => reply.Integer(All.Count)),
-        Refused("config|set", "ERR CONFIG SET failed: clients cannot change the settings of this process", None),
+        new("config|set", -4, Setup | NoMulti, SetConfigAsync),
         Refused("save", "ERR the masters persist each write; for a backup, run 'diststore backup'", NoMulti),
         Refused("shutdown", "ERR clients cannot stop this process; send it SIGTERM", NoMulti),
     ];
@@ -51,6 +52,20 @@ internal static class ServerCommands
 
     private static SessionCommandSpec Refused(string name, string error, SessionFlags flags) =>
         new(name, -1, flags, (_, _, _) => throw new CommandException(error));
+
+    private static async ValueTask SetConfigAsync(Session session, byte[][] arguments, RespWriter reply)
+    {
+        CommandContext.Require(
+            arguments.Length == 4 && Ascii.EqualsIgnoreCase(arguments[2], KeyEvents.Setting),
+            $"ERR CONFIG SET failed: clients can change only {KeyEvents.Setting}"
+        );
+        CommandContext.Require(
+            session.User is { Rights: >= Rights.Write, Prefix: "" },
+            "NOPERM all clients share this setting, so it needs an access token that may write all keys"
+        );
+        await session.Pipelines.SendAloneAsync(new SetEventFlags(KeyEvents.Parse(arguments[3])));
+        reply.Ok();
+    }
 
     // Each in-sync master has all acknowledged writes on its disk, so there is nothing to wait for. The primary counts
     // these masters, because this process learns a second later that the secondary is gone.

@@ -63,7 +63,8 @@ internal sealed class ServerInfo(Session session)
 
     public async ValueTask ConfigAsync(byte[][] arguments, RespWriter reply)
     {
-        if (IsRequested("maxmemory", arguments) || IsRequested("maxmemory-policy", arguments))
+        string[] ofCluster = ["maxmemory", "maxmemory-policy", KeyEvents.Setting];
+        if (Array.Exists(ofCluster, setting => IsRequested(setting, arguments)))
         {
             await ReadTotalsAsync();
         }
@@ -156,6 +157,7 @@ internal sealed class ServerInfo(Session session)
             ("maxclients", session.Services.MaxConnections),
             ("maxmemory", _totals?.MaxBytes),
             ("maxmemory-policy", Policy),
+            (KeyEvents.Setting, _totals is null ? null : KeyEvents.Format(_totals.EventFlags)),
             ("proto-max-bulk-len", session.Services.MaxValueBytes),
             ("slowlog-log-slower-than", SlowLog.MinTime.TotalMicroseconds),
             ("slowlog-max-len", SlowLog.MaxEntries),

@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -42,12 +43,14 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     // cannot end while the SUBSCRIBE that has opened it still waits.
     private static readonly TimeSpan UnusedBrokerSessionLifetime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
-    private readonly Lock _lock = new(); // guards the next five fields
+    private readonly Lock _lock = new(); // guards the next seven fields
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
     private readonly Listeners<Mailbox> _shardChannels = new(maxBytes: 16 << 20);
     private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // low: each message tries every pattern
-    private Task<bool>? _brokerSession; // completes with true when it is open; null if there is none
+    private Task<Guid?>? _brokerSession; // has its id when it is open, or null after a failure; null if there is none
     private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
+    private long _eventSwitch; // see MessageRequest.EventSwitch
+    private long _eventsUsedAt; // the timestamp at which a subscriber of keyspace events was last seen
     private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the poll loop
 
     /// <summary>
@@ -69,10 +72,11 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             }
         }
 
+        bool wantsEvents = WantsEvents(mailbox, names, kind);
         long began = cluster.Time.GetTimestamp();
         while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait)
         {
-            Task<bool> brokerSession;
+            Task<Guid?> brokerSession;
             lock (_lock)
             {
                 _lastSubscribeAt = cluster.Time.GetTimestamp();
@@ -80,7 +84,8 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 brokerSession = _brokerSession;
             }
 
-            bool isOpen = await cluster.WithinMaxWaitAsync(new ValueTask<bool>(brokerSession), onTimeout: false, began);
+            Guid? id = await cluster.WithinMaxWaitAsync(new ValueTask<Guid?>(brokerSession), onTimeout: null, began);
+            bool isOpen = id is not null && (!wantsEvents || await TryStartEventsAsync(id.Value, began));
             lock (_lock)
             {
                 // The broker session may have ended during the wait. Subscribers of an ended one would get no messages.
@@ -167,7 +172,11 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     /// Sends an event of Sentinel to some of the subscribers of this process that have asked for it by name.
     /// </summary>
     public void SendEvent(string channel, string text, Func<Mailbox, bool> isReceiver) =>
-        Deliver(new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)), isReceiver);
+        Deliver(
+            new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)),
+            isReceiver,
+            isFromSentinel: true
+        );
 
     private static bool NeedBrokerSession(IEnumerable<string> names) => !names.All(Channels.IsSentinelEvent);
 
@@ -176,6 +185,53 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         NeedBrokerSession(
             _channels.NamesOf(mailbox).Concat(_shardChannels.NamesOf(mailbox)).Concat(_patterns.NamesOf(mailbox))
         );
+
+    // Events name the keys of all clients, so an access token with a prefix gets none.
+    private static bool MayGetEvents(Mailbox mailbox) => mailbox.AllowedPrefix.Length == 0;
+
+    private static bool WantsEvents(Mailbox mailbox, IEnumerable<string> names, SubscriptionKind kind) =>
+        MayGetEvents(mailbox)
+        && kind != SubscriptionKind.ShardChannel
+        && names.Any(name => KeyEvents.MayMatch(name, isPattern: kind == SubscriptionKind.Pattern));
+
+    // Called under the lock.
+    private IEnumerable<Mailbox> EventSubscribers() =>
+        _channels
+            .All.Where(mailbox => WantsEvents(mailbox, _channels.NamesOf(mailbox), SubscriptionKind.Channel))
+            .Union(
+                _patterns.All.Where(mailbox =>
+                    WantsEvents(mailbox, _patterns.NamesOf(mailbox), SubscriptionKind.Pattern)
+                )
+            );
+
+    private async Task<bool> TryStartEventsAsync(Guid brokerSession, long began)
+    {
+        MessageRequest start;
+        lock (_lock)
+        {
+            _eventSwitch |= 1;
+            _eventsUsedAt = cluster.Time.GetTimestamp();
+            start = new MessageRequest(MessageRequestKind.StartEvents, brokerSession, EventSwitch: _eventSwitch);
+        }
+
+        return await cluster.CallBrokerAsync(start, began) is { Outcome: MessageOutcome.Done };
+    }
+
+    // Turns keyspace events off if their last subscriber has gone. Returns the switch for the next poll.
+    private long NextEventSwitch()
+    {
+        lock (_lock)
+        {
+            bool isOn = long.IsOddInteger(_eventSwitch);
+            if (isOn && cluster.Time.GetElapsedTime(_eventsUsedAt) >= UnusedBrokerSessionLifetime)
+            {
+                _eventsUsedAt = cluster.Time.GetTimestamp();
+                _eventSwitch += EventSubscribers().Any() ? 0 : 1;
+            }
+
+            return _eventSwitch;
+        }
+    }
 
     private Listeners<Mailbox> ListenersOf(SubscriptionKind kind) =>
         kind switch
@@ -207,15 +263,15 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             ? _shardChannels.NamesOf(mailbox).Count
             : _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
-    private Task<bool> OpenBrokerSession()
+    private Task<Guid?> OpenBrokerSession()
     {
-        var opened = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var opened = new TaskCompletionSource<Guid?>(TaskCreationOptions.RunContinuationsAsynchronously);
         ClusterCalls.RunInBackground(() => RunBrokerSessionAsync(opened));
         return opened.Task;
     }
 
     // Opens a broker session at the primary, and polls for messages until it is lost or no longer used.
-    private async Task RunBrokerSessionAsync(TaskCompletionSource<bool> opened)
+    private async Task RunBrokerSessionAsync(TaskCompletionSource<Guid?> opened)
     {
         string reason = ClusterCalls.NoAnswer;
         try
@@ -224,11 +280,13 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             var poll = new MessageRequest(MessageRequestKind.Poll, reply.BrokerSession);
             while (reply.Outcome == MessageOutcome.Done)
             {
-                opened.TrySetResult(true);
+                opened.TrySetResult(poll.Id);
                 _matchingSince = cluster.Time.GetTimestamp();
                 if (reply.Messages is { } messages)
                 {
-                    int[] receivers = Array.ConvertAll(messages, message => Deliver(message));
+                    int[] receivers = Array.ConvertAll(messages, message =>
+                        message.Event == KeyEventFlags.None ? Deliver(message) : DeliverKeyEvent(message)
+                    );
                     // The higher Number confirms this reply to the primary. The next poll also reports how many
                     // receivers each message had.
                     poll = poll with { Number = poll.Number + 1, Receivers = receivers };
@@ -243,7 +301,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                     return;
                 }
 
-                reply = await cluster.CallBrokerAsync(poll);
+                reply = await cluster.CallBrokerAsync(poll with { EventSwitch = NextEventSwitch() });
             }
 
             if (reply.Outcome == MessageOutcome.Gap)
@@ -257,11 +315,11 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         }
 
         TryEndBrokerSession(opened.Task, onlyIfUnused: false, reason);
-        opened.TrySetResult(false);
+        opened.TrySetResult(result: null);
     }
 
     // Ends a broker session and disconnects its subscribers. Returns false if it stays because it is in use.
-    private bool TryEndBrokerSession(Task<bool> brokerSession, bool onlyIfUnused, string reason)
+    private bool TryEndBrokerSession(Task<Guid?> brokerSession, bool onlyIfUnused, string reason)
     {
         Mailbox[] subscribers;
         lock (_lock)
@@ -287,6 +345,12 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             _brokerSession = null;
         }
 
+        Disconnect(subscribers, reason);
+        return true;
+    }
+
+    private void Disconnect(Mailbox[] subscribers, string reason)
+    {
         if (subscribers.Length > 0 && !cluster.Stopping.IsCancellationRequested)
         {
             // If Celery loses its subscriber, it closes all connections, and never reads the reply of its blocking pop.
@@ -294,12 +358,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             LogDisconnected(cluster.Logger, subscribers.Length, reason);
         }
 
-        foreach (Mailbox subscriber in subscribers)
-        {
-            subscriber.Close();
-        }
-
-        return true;
+        Array.ForEach(subscribers, static subscriber => subscriber.Close());
     }
 
     // Called under the lock.
@@ -331,9 +390,27 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         _matchingSince = cluster.Time.GetTimestamp();
     }
 
+    // Returns the number of receivers. If events were lost, disconnects their subscribers instead.
+    private int DeliverKeyEvent(Message keyEvent)
+    {
+        if (keyEvent.Payload is not null)
+        {
+            return KeyEvents.MessagesOf(keyEvent).Sum(message => Deliver(message, MayGetEvents));
+        }
+
+        Mailbox[] subscribers;
+        lock (_lock)
+        {
+            subscribers = [.. EventSubscribers()];
+        }
+
+        Disconnect(subscribers, "the primary had too many keyspace events");
+        return 0;
+    }
+
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
     // payload comes from CountSubscribersAsync in any process, and only counts the subscribers of the channel.
-    private int Deliver(Message message, Func<Mailbox, bool>? getsEvent = null)
+    private int Deliver(Message message, Func<Mailbox, bool>? isReceiver = null, bool isFromSentinel = false)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);
         int receivers = 0;
@@ -359,7 +436,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
 
             foreach (string pattern in _patterns.Names.ToArray())
             {
-                if (getsEvent is null)
+                if (!isFromSentinel)
                 {
                     LimitMatchingTime();
                 }
@@ -385,7 +462,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             Push push = pushes.Create(encodedPayload, isTailCounted: isPayloadCounted, words);
             foreach (Mailbox mailbox in mailboxes)
             {
-                if (getsEvent?.Invoke(mailbox) != false && mailbox.TryAdd(push))
+                if (isReceiver?.Invoke(mailbox) != false && mailbox.TryAdd(push))
                 {
                     receivers++;
                 }
