@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
 using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
@@ -77,6 +78,13 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal(204, (await gateway.DeleteAsync("/v1/kv/jobs")).Status);
         Assert.Equal([":0", "+OK"], await redis.SendAsync("EXISTS jobs", "FLUSHALL"));
         Assert.Equal(404, (await gateway.GetAsync("/v1/kv/count?consistency=strong")).Status);
+
+        // The next primary has the flags of the events.
+        MasterView view = await nodes.TwoMastersAsync();
+        Assert.Equal(RoleOutcome.Done, (await nodes.Named(view.Primary.Name).StepDownAsync()).Outcome);
+        await Eventually.TrueAsync(async () =>
+            await redis.AskAsync("CONFIG GET notify-keyspace-events") == "[notify-keyspace-events $K]"
+        );
 
         Type[] types = [.. typeof(Command).Assembly.GetTypes(), .. typeof(CommandEngine).Assembly.GetTypes()];
         Assert.Empty(types.Where(static type => type.IsSubclassOf(typeof(Command))).Except(_arrived));
