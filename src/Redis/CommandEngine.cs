@@ -46,12 +46,20 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         var client = command as ClientCommand;
         _threadReply ??= new RespWriter();
         RespWriter reply = _threadReply;
+        keys.Hits = 0;
+        keys.Misses = 0;
         reply.Protocol = client?.Protocol ?? 2;
         reply.MaxBytes = Math.Max(keys.Limits.WrittenBytes, 2 * keys.MaxValueBytes);
         try
         {
             ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);
-            return new CommandResult(reply.Outcome, reply.Written.ToArray(), keys.HasRemovedElements);
+            return new CommandResult(
+                reply.Outcome,
+                reply.Written.ToArray(),
+                keys.HasRemovedElements,
+                Hits: keys.Hits,
+                Misses: keys.Misses
+            );
         }
         catch (TooCostlyException)
         {
@@ -209,6 +217,16 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         if (spec.Has(CommandFlags.Removes) && keys.WriteCount > writesBefore)
         {
             keys.HasRemovedElements = true;
+        }
+
+        if (!spec.MayWrite && spec.Name != "watch")
+        {
+            foreach (string key in command.Keys)
+            {
+                bool exists = keys.Find(key) is not null;
+                keys.Hits += exists ? 1 : 0;
+                keys.Misses += exists ? 0 : 1;
+            }
         }
     }
 

@@ -8,7 +8,7 @@ namespace Diststore.Redis;
 internal static class DataCommands
 {
     /// <summary>Clients decide by this version which commands they can use.</summary>
-    public const string RedisVersion = "7.4.0";
+    public const string RedisVersion = "7.2.4";
 
     public static CommandTable Table { get; } =
         new([

@@ -24,9 +24,9 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
 
     // The other commands of sessions. Redis has another error for them than for an unknown name.
     private static readonly string[] RefusedCommands = (
-        "AUTH CLIENT COMMAND CONFIG DISCARD EXEC FLUSHALL FLUSHDB FUNCTION HELLO MULTI PSUBSCRIBE PUBSUB "
-        + "PUNSUBSCRIBE QUIT RESET ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE "
-        + "UNSUBSCRIBE UNWATCH WAITAOF"
+        "ACL AUTH CLIENT COMMAND CONFIG DISCARD DUMP EXEC FLUSHALL FLUSHDB FUNCTION HELLO MONITOR MULTI PSUBSCRIBE "
+        + "PUBSUB PUNSUBSCRIBE QUIT RESET RESTORE ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE "
+        + "SUNSUBSCRIBE SWAPDB UNSUBSCRIBE UNWATCH WAITAOF"
     ).Split(' ');
 
     private readonly int _writesBefore = script.Keys.WriteCount;

@@ -90,9 +90,13 @@ public sealed class RedisMonitoringTests(ITestOutputHelper log) : IDisposable
         using var http = new HttpClient();
         var root = new Uri($"http://127.0.0.1:{exporterPort}/");
         await Eventually.TrueAsync(async () => await http.GetStringAsync(new Uri(root, "health")) == "ok");
+        await client.AskAsync("SET brief 1 PX 1");
+        await Eventually.TrueAsync(async () =>
+            (await client.AskAsync("INFO stats")).Contains("expired_keys:1", StringComparison.Ordinal)
+        );
         string stats = await client.AskAsync("INFO stats");
         long before = long.Parse(stats.Split("total_commands_processed:")[1].Split('\r')[0], provider: null);
-        await client.SendAsync(Enumerable.Repeat("GET first", 1000));
+        await client.SendAsync([.. Enumerable.Repeat("GET first", 900), .. Enumerable.Repeat("GET brief", 100)]);
 
         string metrics = await http.GetStringAsync(new Uri(root, "metrics"));
 
@@ -109,6 +113,10 @@ public sealed class RedisMonitoringTests(ITestOutputHelper log) : IDisposable
             "^redis_blocked_clients 1$",
             "^redis_connected_clients_details{.*cmd=\"blpop\".*flags=\"b\".*name=\"worker\"",
             $"^redis_commands_processed_total {before + 1003}$", // with INFO, and the exporter's SETNAME and CONFIG
+            "^redis_commands_total{cmd=\"get\"} 1000$",
+            "^redis_keyspace_hits_total 900$",
+            "^redis_keyspace_misses_total 100$",
+            "^redis_expired_keys_total 1$",
             @"^redis_memory_used_bytes [67]\d{5}$",
             @"^redis_memory_max_bytes 1.048576e\+08$",
             @"^redis_config_maxmemory 1.048576e\+08$",

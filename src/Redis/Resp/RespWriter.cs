@@ -178,11 +178,16 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>
     /// Writes a push, which is an array in RESP2. This method adds only the type marker. The header has the number of
     /// elements, and all elements but the last. The tail is the last element. Header and tail are already encoded.
+    /// Without a header, the tail is a whole reply.
     /// </summary>
     public void Push(ReadOnlySpan<byte> header, ReadOnlySpan<byte> tail)
     {
-        Raw(Protocol == 3 ? ">"u8 : "*"u8);
-        Raw(header);
+        if (!header.IsEmpty)
+        {
+            Raw(Protocol == 3 ? ">"u8 : "*"u8);
+            Raw(header);
+        }
+
         Raw(tail);
     }
 

@@ -10,10 +10,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis;
 
-/// <summary>Reports finished commands to the metrics, the stats, the audit log and the log. Thread-safe.</summary>
+/// <summary>Reports finished commands to the stats, the audit log and the log. Thread-safe.</summary>
 internal sealed partial class CommandReporter(
     RedisServices services,
-    RedisInstruments instruments,
     AuditLog audit,
     RequestStats stats,
     ILogger<CommandReporter> logger
@@ -26,7 +25,6 @@ internal sealed partial class CommandReporter(
     {
         CommandSpec spec = command.Spec!;
         Failure? failure = command.Failure;
-        instruments.OnCommand(spec, isError: failure is not null);
 
         bool isDenied = failure is { IsDenied: true };
         bool isFlush = spec.Has(SessionFlags.Flush);

@@ -21,7 +21,8 @@ internal sealed class Dispatcher(Session session)
     // The memory that must be free before a further command begins.
     private const int NextReplyBytes = 1024;
 
-    // A script can return any text. It must not make its writes look refused, or put a value into the audit log.
+    // A script can return any text. It must not make its writes look refused, or put a value into the audit log
+    // or into the counters.
     private static readonly Failure ScriptFailure = new("ERR");
     private static readonly CommandResult Queued = new(CommandStatus.Ok, "+QUEUED\r\n"u8.ToArray());
 
@@ -146,6 +147,7 @@ internal sealed class Dispatcher(Session session)
             CommandContext.RequireNoError(request.Error);
             Check(command);
             isChecked = true;
+            session.Services.Monitors.Show(session, command);
             if (JoinsMulti(spec))
             {
                 TransactionCommands.Queue(session, command);
@@ -225,6 +227,10 @@ internal sealed class Dispatcher(Session session)
             );
         }
 
+        CommandContext.Require(
+            !session.IsMonitor || spec.Name is "ping" or "quit" or "reset",
+            "ERR after MONITOR, only PING, QUIT and RESET are allowed"
+        );
         int database = session.Multi?.Database ?? session.Settings.Database;
         if (spec is DataCommandSpec dataSpec)
         {
@@ -280,6 +286,7 @@ internal sealed class Dispatcher(Session session)
 
     private void OnRefused(QueuedCommand command, in RespRequest request)
     {
+        command.IsRefused = true;
         if (session.Multi is not null && ReferenceEquals(command.Spec, SessionCommands.Exec))
         {
             command.Failure = new Failure($"EXECABORT Transaction discarded because of: {command.Failure!.Text}");
@@ -420,6 +427,7 @@ internal sealed class Dispatcher(Session session)
             command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);
         }
 
+        session.Services.Counters.OnFinished(command, session.ReceivedAt);
         if (command.Spec is not null)
         {
             session.Client.Report(command);

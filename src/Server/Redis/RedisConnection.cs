@@ -60,7 +60,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             (IPEndPoint)connection.RemoteEndPoint!,
             connection.LocalEndPoint!,
             Disconnect: () => ThreadPool.UnsafeQueueUserWorkItem(_ => connection.Abort(), state: null),
-            connection.ConnectionClosed
+            connection.ConnectionClosed,
+            Wake: () => Input.CancelPendingRead()
         );
         _session = new Session(Services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(_session);
@@ -262,6 +263,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             bool isAllTaken = taken == read.Buffer.Length;
             Input.AdvanceTo(read.Buffer.GetPosition(taken));
             _tracked.Stats.AddBytes(taken);
+            Services.Counters.AddInput(taken);
             if (taken > 0)
             {
                 _popDeliveryTracker.OnInput();
@@ -320,7 +322,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // Executes all waiting commands. For ConnectionLimit they are one request, which a subscriber never ends.
     private async ValueTask ExecuteAsync()
     {
-        if (!_session.IsSubscribedOrTracking && !_tracked.TryBeginRequest())
+        if (!_session.IsListening && !_tracked.TryBeginRequest())
         {
             throw new ConnectionAbortedException("this idle connection is replaced by a new one");
         }
@@ -378,7 +380,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             Account.Receiving.End();
         }
 
-        if (!_session.IsSubscribedOrTracking)
+        if (!_session.IsListening)
         {
             StopCountingAsSubscriber();
             _tracked.EndRequest();
@@ -409,6 +411,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             long reserved = Math.Min(_reservedBytes, replies.Length);
             _reservedBytes -= reserved;
             _sendingBytes = replies.Length;
+            Services.Counters.AddOutput(replies.Length);
             _sending = WriteAsync(replies.Written, reserved, isLast: !_dispatcher.HasCommands);
             _popDeliveryTracker.OnSending(_sending);
             replies.Clear();

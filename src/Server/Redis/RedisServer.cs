@@ -72,7 +72,6 @@ public static class RedisServer
             MaxWaitForLarge = 2 * services.GetRequiredService<ServerOptions>().MaxCommandTime,
             YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
-            CountCommands = services.GetRequiredService<RedisInstruments>().CountCommands,
         });
         builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
@@ -168,5 +167,6 @@ internal sealed record ConnectionServices(
     CommandReporter Reporter,
     TokenAuthenticator Tokens,
     ConnectionLimit Connections,
-    RequestStats Stats
+    RequestStats Stats,
+    RedisInstruments Instruments // unused, but its constructor publishes the metrics
 );

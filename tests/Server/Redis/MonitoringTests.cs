@@ -57,6 +57,95 @@ public sealed class MonitoringTests
     }
 
     [Fact]
+    public async Task INFO_counts_hits_misses_calls_and_errors()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        string script = Wire.Quote("redis.call('get', 'a') return {err = 'MINE made up'}");
+        await client.SendAsync("SET a 1", "HSET h f 1", "GET a", "MULTI", "GET a", "EXISTS no", "EXEC");
+        await client.SendAsync("GET a", "GET no", "MGET a no no", "HGET h no", "TTL no", "WATCH a no");
+        await client.SendAsync("GET h", "GET", "MADEUP", "CLIENT MADEUP", $"EVAL {script} 0");
+
+        string info = await client.AskAsync("INFO all");
+
+        string[] expected = ["redis_version:7.2.4", "keyspace_hits:6", "keyspace_misses:5", "total_error_replies:5"];
+        Assert.Empty(expected.Except(info.Split("\r\n")));
+        Assert.Matches(
+            @"cmdstat_get:calls=4,usec=[1-9]\d*,usec_per_call=[\d.]+,rejected_calls=1,failed_calls=1\r",
+            info
+        );
+        Assert.Matches("run_id:[0-9a-f]{40}\r(?s:.*)total_system_memory:[1-9]", info);
+        Assert.DoesNotContain("madeup", info, StringComparison.OrdinalIgnoreCase);
+        Assert.Equal(
+            ["errorstat_ERR:count=4", "errorstat_WRONGTYPE:count=1"],
+            info.Split("\r\n").Where(static line => line.StartsWith("errorstat_", StringComparison.Ordinal)).Order()
+        );
+        Assert.DoesNotContain("cmdstat", await client.AskAsync("INFO"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task INFO_has_the_expired_keys_and_the_peak_of_the_cluster()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync($"MSET a {new string('x', 24)} b {new string('x', 74)}");
+        await client.AskAsync("PEXPIRE b 100");
+
+        await UntilAsync(client, "INFO stats", "expired_keys:1");
+
+        string[] expected = ["used_memory:25", "used_memory_peak:100", "used_memory_peak_perc:25.00%"];
+        Assert.Empty(expected.Except((await client.AskAsync("INFO memory")).Split("\r\n")));
+    }
+
+    [Fact]
+    public async Task INFO_has_the_bytes_and_the_rate_of_this_process()
+    {
+        var time = new TestTime { HasSystemTimers = true };
+        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync(Enumerable.Repeat("PING", 100));
+        time.Advance(TimeSpan.FromSeconds(2));
+
+        string[] expected =
+        [
+            "instantaneous_ops_per_sec:50",
+            $"total_net_input_bytes:{(100 * Wire.Encode("PING").Length) + Wire.Encode("INFO stats").Length}",
+            $"total_net_output_bytes:{100 * "+PONG\r\n".Length}",
+        ];
+        Assert.Empty(expected.Except((await client.AskAsync("INFO stats")).Split("\r\n")));
+
+        time.Advance(TimeSpan.FromSeconds(10));
+        Assert.Contains("instantaneous_ops_per_sec:0", (await client.AskAsync("INFO stats")).Split("\r\n"));
+    }
+
+    [Theory]
+    [InlineData("COMMAND GETKEYS MSET a 1 b 2", "[a b]")]
+    [InlineData("COMMAND GETKEYS memory usage a", "[a]")]
+    [InlineData("COMMAND GETKEYS ZUNIONSTORE a 2 b c WEIGHTS 1 2", "[a b c]")]
+    [InlineData("COMMAND GETKEYS XREAD COUNT 1 STREAMS a b 0 0", "[a b]")]
+    [InlineData("COMMAND GETKEYS EVAL text 1 a b", "[a]")]
+    [InlineData("COMMAND GETKEYS EVAL text 0", "[]")]
+    [InlineData("COMMAND GETKEYS ZUNION 5 a", "-ERR Invalid arguments")]
+    [InlineData("COMMAND GETKEYS GET a b", "-ERR Invalid number of arguments")]
+    [InlineData("COMMAND GETKEYS PING a", "-ERR The command has no key arguments")]
+    [InlineData("COMMAND GETKEYS SCAN 0", "-ERR The command has no key arguments")]
+    [InlineData("COMMAND GETKEYS MADEUP a", "-ERR Invalid command")]
+    [InlineData("ACL WHOAMI", "default")]
+    [InlineData("CLIENT NO-EVICT on", "+OK")]
+    [InlineData("CLIENT NO-TOUCH off", "+OK")]
+    [InlineData("CLIENT NO-TOUCH maybe", "-ERR syntax error")]
+    [InlineData("SWAPDB 0 1", "-ERR the database is part of each stored key")]
+    [InlineData("DUMP a", "-ERR this server lacks the format of DUMP")]
+    [InlineData("RESTORE a 0 x", "-ERR this server lacks the format of DUMP")]
+    public async Task The_commands_of_tools_get_an_answer_or_a_reason(string command, string reply)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+
+        Assert.StartsWith(reply, await client.AskAsync(command), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task INFO_leaves_out_the_figures_of_a_primary_that_does_not_answer()
     {
         var time = new TestTime();
@@ -76,7 +165,7 @@ public sealed class MonitoringTests
 
         string info = await asking;
         Assert.Contains("maxmemory_policy:noeviction\r\n", info, StringComparison.Ordinal);
-        Assert.DoesNotMatch("used_memory:|_human|maxmemory:|evicted_keys|db0", info);
+        Assert.DoesNotMatch("used_memory(_human)?:|peak|maxmemory(_human)?:|expired_keys|evicted_keys|db0", info);
 
         asking = client.AskAsync("WAIT 1 0");
         await time.FireAsync(ClusterCalls.MaxWait);

@@ -101,6 +101,26 @@ public sealed class SentinelTests
         Assert.Contains($"redis_mode:{mode}\r\n", replies[^1], StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("redisinsight-common-658a47c1-----", "-ERR add this server to RedisInsight as a database")]
+    [InlineData("shop", "[[name mymaster ")]
+    public async Task Only_RedisInsight_finds_no_Sentinel(string name, string reply)
+    {
+        await using TestServer server = await StartAsync(AtSecond);
+        using Wire client = await server.ConnectAsync();
+
+        // RedisInsight sends these commands when a user adds a database.
+        string[] replies = await client.SendAsync(
+            $"client setname {name}",
+            "info",
+            "hello",
+            "info",
+            "sentinel masters"
+        );
+
+        Assert.StartsWith(reply, replies[^1], StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_subscriber_of_events_needs_no_primary_and_outlasts_the_other_subscribers()
     {

@@ -1,6 +1,7 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -132,6 +133,42 @@ public sealed class TrackingTests
         await Eventually.TrueAsync(async () =>
             await server.Node.WriteAsync(new Write("a:2", [1], null)) is { } && !await IsOpenAsync(client)
         );
+    }
+
+    [Fact]
+    public async Task Invalidations_are_redirected_to_an_idle_connection_of_RESP3()
+    {
+        await using TestServer server = await StartAsync();
+        using Wire client = await server.ConnectAsync();
+        using Wire target = await server.ConnectAsync();
+        string track = $"CLIENT TRACKING ON REDIRECT {(await target.AskAsync("CLIENT ID"))[1..]}";
+        Assert.StartsWith("-ERR", (await client.SendAsync("SET first 1", track))[1], StringComparison.Ordinal);
+        await target.AskAsync("HELLO 3");
+
+        Assert.Equal(["+OK", "$-1", "+OK"], await client.SendAsync(track, "GET a", "SET a 1"));
+
+        Assert.Equal(">[invalidate [a]]", await target.ReadAsync());
+        Assert.StartsWith("-ERR", await target.AskAsync("HELLO 2"), StringComparison.Ordinal);
+
+        // Without its target, the client would keep old values.
+        Assert.Equal("+RESET", await target.AskAsync("RESET"));
+        await client.WriteAsync(Wire.Encode("GET b") + Wire.Encode("SET b 1"));
+        await Eventually.TrueAsync(async () => await client.ReadAsync() is null);
+        Assert.Equal("+PONG", await target.AskAsync("PING"));
+    }
+
+    [Fact]
+    public async Task A_client_cannot_redirect_to_the_connection_of_another_access_token()
+    {
+        RedisServices services = new FakeCluster().RedisServices;
+        var client = new FakeListener(services);
+        var target = new FakeListener(services);
+        services.Sessions[target.Session.Id] = target.Session;
+        await target.AskAsync("AUTH other token");
+
+        string reply = await client.AskAsync($"CLIENT TRACKING ON REDIRECT {target.Session.Id}");
+
+        Assert.StartsWith("-ERR The client ID", reply, StringComparison.Ordinal);
     }
 
     private static async Task<bool> IsOpenAsync(Wire client)

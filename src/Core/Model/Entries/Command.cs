@@ -97,6 +97,8 @@ public enum CommandStatus
 /// <param name="IsOverLimit">
 /// True if the error is a limit that is higher for large commands. Such a command ends its pipeline.
 /// </param>
+/// <param name="Hits">The keys that its queries have found, also within a transaction or a script.</param>
+/// <param name="Misses">The keys that those queries have not found.</param>
 [GenerateSerializer, Immutable, Alias("diststore.commandresult")]
 public readonly record struct CommandResult(
     [property: Id(0)] CommandStatus Status,
@@ -104,5 +106,7 @@ public readonly record struct CommandResult(
     [property: Id(2)] bool MustKeep = false,
     [property: Id(3)] TimeSpan Time = default,
     [property: Id(4)] string[]? OtherKeys = null,
-    [property: Id(5)] bool IsOverLimit = false
+    [property: Id(5)] bool IsOverLimit = false,
+    [property: Id(6)] int Hits = 0,
+    [property: Id(7)] int Misses = 0
 );

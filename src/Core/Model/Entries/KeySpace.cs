@@ -89,6 +89,12 @@ public sealed class KeySpace
     /// </summary>
     public bool HasRemovedElements { get; set; }
 
+    /// <summary>The <see cref="CommandResult.Hits"/> of the current command.</summary>
+    public int Hits { get; set; }
+
+    /// <summary>The <see cref="CommandResult.Misses"/> of the current command.</summary>
+    public int Misses { get; set; }
+
     /// <summary>The objects that the engine has parsed from values, by key. They live as long as the batch.</summary>
     public Dictionary<string, object> Parsed => field ??= [];
 

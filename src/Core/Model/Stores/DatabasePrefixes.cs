@@ -72,6 +72,8 @@ public sealed record KeyCounts([property: Id(0)] long[] Values)
 /// <param name="InSync">The size of the in-sync set.</param>
 /// <param name="EvictableDatabases">The databases from which the primary evicts.</param>
 /// <param name="EventFlags">The cluster's flags for keyspace events.</param>
+/// <param name="ExpiredKeys">The keys that the primary has removed for their expiry since it took its role.</param>
+/// <param name="PeakBytes">The highest <paramref name="LiveBytes"/> since the primary took its role.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keytotals")]
 public sealed record KeyTotals(
     [property: Id(0)] KeyCounts Counts,
@@ -80,5 +82,7 @@ public sealed record KeyTotals(
     [property: Id(3)] long EvictedKeys,
     [property: Id(4)] int InSync,
     [property: Id(5)] int[] EvictableDatabases,
-    [property: Id(6)] KeyEventFlags EventFlags = KeyEventFlags.None
+    [property: Id(6)] KeyEventFlags EventFlags = KeyEventFlags.None,
+    [property: Id(7)] long ExpiredKeys = 0,
+    [property: Id(8)] long PeakBytes = 0
 );

@@ -79,7 +79,9 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             primary.Eviction.EvictedKeys,
             primary.View.InSyncSet.Count(),
             [.. context.Settings.EvictableDatabases],
-            primary.Writes.EventFlags
+            primary.Writes.EventFlags,
+            primary.Writes.ExpiredKeys,
+            Math.Max(primary.Writes.PeakBytes, state.LiveBytes)
         );
         return new ListResult(IsAvailable: true, Keys: [], Next: null, state.Applied, context.Name, Totals: totals);
     }

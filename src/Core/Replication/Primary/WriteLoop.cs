@@ -64,6 +64,12 @@ internal sealed class WriteLoop(
     /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
     public KeyEventFlags EventFlags { get; private set; }
 
+    /// <summary>The number of keys that have expired since this node became the primary.</summary>
+    public long ExpiredKeys { get; private set; }
+
+    /// <summary>The most live bytes after a batch since this node became the primary.</summary>
+    public long PeakBytes { get; private set; }
+
     /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
     public PrimaryProblems Problems
     {
@@ -388,6 +394,8 @@ internal sealed class WriteLoop(
     private void OnCommitted(KeySpace keys, List<WaitingWrite> writes)
     {
         EventFlags = keys.EventFlags;
+        PeakBytes = Math.Max(PeakBytes, context.State.LiveBytes);
+        ExpiredKeys += keys.ExpiredKeys.Count;
         context.Instruments.EntriesExpired(keys.ExpiredKeys.Count);
         if (keys.Events.Count > 0)
         {

@@ -61,6 +61,7 @@ internal static class ClientCommands
         {
             _ when session.Services.Waiters.IsBlocked(session.Id) => 'b',
             { IsSubscribed: true } => 'P',
+            { IsMonitor: true } => 'O',
             { Multi: not null } => 'x',
             _ => 'N',
         };

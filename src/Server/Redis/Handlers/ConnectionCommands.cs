@@ -2,6 +2,7 @@ using System.Text;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using static Diststore.Server.Redis.Sessions.SessionFlags;
 
@@ -27,6 +28,10 @@ internal static class ConnectionCommands
             reply.Latin1BulkOrNull(session.Settings.Name is "" ? null : session.Settings.Name)
         ),
         new("client|reply", 3, SetReplyMode, NoMulti),
+        new("client|no-evict", 3, IgnoreSwitch), // the limits for the memory of clients have no exceptions
+        new("client|no-touch", 3, IgnoreSwitch), // reads never count for eviction
+        new("acl|whoami", 2, static (session, _, reply) => reply.Bulk(session.User.Name)),
+        new("monitor", 1, StartMonitor, Admin | Setup | NoMulti),
         Setter("select", 2, Select),
         Setter("client|setname", 3, static (settings, arguments) => settings with { Name = ReadName(arguments[2]) }),
         Setter("client|setinfo", 4, SetInfo),
@@ -98,6 +103,10 @@ internal static class ConnectionCommands
         CommandContext.Require(
             protocol == 3 || session.Tracking?.RedirectSessionId != 0,
             "ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first"
+        );
+        CommandContext.Require(
+            protocol == 3 || !session.IsRedirectTarget,
+            "ERR this connection gets the invalidations of another one, which needs RESP3; send RESET first"
         );
         string name = session.Settings.Name;
         for (int at = 2; at < arguments.Length; at += 2)
@@ -182,6 +191,23 @@ internal static class ConnectionCommands
         {
             reply.Raw("+PONG\r\n"u8);
         }
+    }
+
+    private static void IgnoreSwitch(Session session, byte[][] arguments, RespWriter reply)
+    {
+        CommandContext.RequireSyntax(CommandContext.Option(arguments[2]) is "ON" or "OFF");
+        reply.Ok();
+    }
+
+    private static void StartMonitor(Session session, byte[][] arguments, RespWriter reply)
+    {
+        CommandContext.Require(
+            !session.IsListening && !session.IsRedirectTarget,
+            "ERR MONITOR needs a connection without subscriptions and invalidations"
+        );
+        CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        session.StartMonitor();
+        reply.Ok();
     }
 
     private static void SetReplyMode(Session session, byte[][] arguments, RespWriter reply)

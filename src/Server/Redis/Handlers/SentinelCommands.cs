@@ -28,6 +28,11 @@ internal static class SentinelCommands
 
     private static async Task<Master> LocateAsync(Session session, byte[][] arguments)
     {
+        // RedisInsight opens a server as a database only if SENTINEL MASTERS fails. It names all its connections.
+        CommandContext.Require(
+            !session.Settings.Name.StartsWith("redisinsight-", StringComparison.Ordinal) || arguments.Length > 2,
+            "ERR add this server to RedisInsight as a database, not as a Sentinel"
+        );
         PrimaryAnnouncer announcer = session.Services.Announcer;
         if (!announcer.Locate().HasView)
         {

@@ -14,6 +14,7 @@ internal static class ServerCommands
 {
     private const SessionFlags Waits = SessionFlags.Barrier | NoMulti;
     private const int DefaultSlowCommands = 10;
+    private const string NoDumps = "ERR this server lacks the format of DUMP; copy keys with 'diststore import'";
 
     public static readonly SessionCommandSpec[] Specs =
     [
@@ -42,10 +43,14 @@ internal static class ServerCommands
         new("command", -1, DescribeCommands),
         new("command|info", -2, DescribeCommands),
         new("command|list", 2, ListCommands),
+        new("command|getkeys", -3, GetKeys),
         new("command|count", 2, static (_, _, reply) => reply.Integer(All.Count)),
         new("config|set", -4, Setup | NoMulti, SetConfigAsync),
         Refused("save", "ERR the masters persist each write; for a backup, run 'diststore backup'", NoMulti),
         Refused("shutdown", "ERR clients cannot stop this process; send it SIGTERM", NoMulti),
+        Refused("swapdb", "ERR the database is part of each stored key, so SWAPDB is refused; use MOVE", NoMulti),
+        Refused("dump", NoDumps, NoMulti),
+        Refused("restore", NoDumps, NoMulti),
     ];
 
     private static IReadOnlyList<CommandSpec> All => SessionCommands.Table.All;
@@ -110,6 +115,34 @@ internal static class ServerCommands
         foreach (CommandSpec spec in All)
         {
             reply.Bulk(spec.Name);
+        }
+    }
+
+    // COMMAND GETKEYS name [argument ...]
+    private static void GetKeys(Session session, byte[][] arguments, RespWriter reply)
+    {
+        byte[][] command = arguments[2..];
+        CommandSpec spec = SessionCommands.Table.Find(command)
+            ?? throw new CommandException("ERR Invalid command specified");
+        if (spec is not DataCommandSpec data || data.Keys == KeySpec.None)
+        {
+            throw new CommandException("ERR The command has no key arguments");
+        }
+
+        CommandContext.Require(
+            spec.MatchesArity(command.Length),
+            "ERR Invalid number of arguments specified for command"
+        );
+        KeySpec keys = data.Keys.In(command);
+        int count = keys.CountIn(command);
+        CommandContext.Require(
+            count > 0 || data.Has(CommandFlags.Script),
+            "ERR Invalid arguments specified for command"
+        );
+        reply.Array(count);
+        for (int i = 0; i < count; i++)
+        {
+            reply.Bulk(command[keys.PositionOf(i)]);
         }
     }
 

@@ -29,11 +29,14 @@ internal sealed class ServerInfo(Session session)
         "Persistence",
         "Stats",
         "Replication",
+        "Commandstats",
+        "Errorstats",
         "Cluster",
         "Keyspace",
     ];
 
     private readonly ClusterCalls _cluster = session.Services.Cluster;
+    private readonly RedisCounters _counters = session.Services.Counters;
     private KeyTotals? _totals; // null without an answer of the primary
 
     // StackExchange.Redis requires this of a Sentinel, and begins only those connections with SENTINEL.
@@ -75,9 +78,27 @@ internal sealed class ServerInfo(Session session)
     private static IEnumerable<string> SectionsOf(byte[][] arguments)
     {
         string[] requested = [.. arguments.Skip(1).Select(CommandContext.Option)];
-        bool wantsAll =
-            requested.Length == 0 || requested.Any(static name => name is "ALL" or "DEFAULT" or "EVERYTHING");
-        return Sections.Where(section => wantsAll || requested.Contains(section, StringComparer.OrdinalIgnoreCase));
+        bool wantsAll = requested.Any(static name => name is "ALL" or "EVERYTHING");
+        bool wantsDefault = requested.Length == 0 || requested.Contains("DEFAULT");
+        return Sections.Where(section =>
+            wantsAll
+            || (wantsDefault && section != "Commandstats")
+            || requested.Contains(section, StringComparer.OrdinalIgnoreCase)
+        );
+    }
+
+    private static string[] SizeLines(string name, long? bytes) =>
+        [$"{name}:{bytes}", $"{name}_human:{bytes / (double)(1 << 20):0.00M}"];
+
+    // Redis' "calls" and "failed_calls" leave out the commands that were refused.
+    private static string CommandLine(string name, CommandCounts counts)
+    {
+        long refused = counts.Refused; // first, because it rises after the errors
+        long calls = counts.Calls - refused;
+        long microseconds = counts.Ticks / TimeSpan.TicksPerMicrosecond;
+        double mean = microseconds / Math.Max(1.0, calls);
+        return $"cmdstat_{name}:calls={calls},usec={microseconds},usec_per_call={mean:0.00},"
+            + $"rejected_calls={refused},failed_calls={counts.Errors - refused}";
     }
 
     private static bool IsRequested(string setting, byte[][] arguments) =>
@@ -111,6 +132,7 @@ internal sealed class ServerInfo(Session session)
                 $"redis_version:{DataCommands.RedisVersion}",
                 $"redis_mode:{Mode}\r\nserver_name:diststore\r\narch_bits:64",
                 $"process_id:{Environment.ProcessId}",
+                $"run_id:{session.Services.RunId}",
                 $"uptime_in_seconds:{(long)Uptime.TotalSeconds}",
                 $"uptime_in_days:{Uptime.Days}",
             ],
@@ -122,19 +144,30 @@ internal sealed class ServerInfo(Session session)
             ],
             "Memory" =>
             [
-                $"used_memory:{_totals?.LiveBytes}",
-                $"used_memory_human:{_totals?.LiveBytes / (double)(1 << 20):0.00M}",
-                $"used_memory_rss:{Environment.WorkingSet}",
-                $"maxmemory:{_totals?.MaxBytes}",
+                .. SizeLines("used_memory", _totals?.LiveBytes),
+                .. SizeLines("used_memory_rss", Environment.WorkingSet),
+                .. SizeLines("used_memory_peak", _totals?.PeakBytes),
+                $"used_memory_peak_perc:{_totals?.LiveBytes / Math.Max(1.0, _totals?.PeakBytes ?? 0):0.00%}",
+                .. SizeLines("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
+                .. SizeLines("maxmemory", _totals?.MaxBytes),
                 $"maxmemory_policy:{Policy}",
             ],
             "Persistence" => [_cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"],
             "Stats" =>
             [
                 $"total_connections_received:{session.Services.LastSessionId}",
-                $"total_commands_processed:{session.Services.CountCommands?.Invoke()}",
+                $"total_commands_processed:{_counters.Sum(static counts => counts.Calls)}",
+                $"instantaneous_ops_per_sec:{_counters.MeasureCallsPerSecond():0}",
+                $"total_net_input_bytes:{_counters.InputBytes}",
+                $"total_net_output_bytes:{_counters.OutputBytes}",
+                $"expired_keys:{_totals?.ExpiredKeys}",
                 $"evicted_keys:{_totals?.EvictedKeys}",
+                $"keyspace_hits:{_counters.Sum(static counts => counts.Hits)}",
+                $"keyspace_misses:{_counters.Sum(static counts => counts.Misses)}",
+                $"total_error_replies:{_counters.Errors.Values.Sum()}",
             ],
+            "Commandstats" => _counters.Commands.Select(static command => CommandLine(command.Key, command.Value)),
+            "Errorstats" => _counters.Errors.Select(static error => $"errorstat_{error.Key}:count={error.Value}"),
             "Replication" => ["role:master", "connected_slaves:0"],
             "Cluster" => ["cluster_enabled:0"],
             _ => Enumerable

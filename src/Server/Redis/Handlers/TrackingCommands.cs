@@ -48,11 +48,12 @@ internal static class TrackingCommands
 
         Check(session, options);
         CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        Mailbox? target = FindTarget(session, int.CreateSaturating(options.Redirect));
 
         // BCAST without a prefix tracks all keys.
         string[] prefixes = options is { IsBroadcast: true, Prefixes: [] } ? [""] : [.. options.Prefixes];
         Tracking tracking = session.Tracking ?? new Tracking(session.OpenMailbox(), options.IsBroadcast);
-        Failure? failure = await session.Services.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect);
+        Failure? failure = await session.Services.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect, target);
         CommandContext.RequireNoError(failure?.Text);
         session.Tracking = tracking;
         reply.Ok();
@@ -105,21 +106,34 @@ internal static class TrackingCommands
             "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT"
         );
 
-        // Both access tokens must have the same prefix. Otherwise the target would see keys that its token does not
-        // allow.
-        Mailbox? target = session.Services.MessageRouter.FindSubscriber(
-            KeyTracker.Channel,
-            int.CreateSaturating(options.Redirect)
-        );
-        CommandContext.Require(
-            options.Redirect == 0 || target?.AllowedPrefix == session.User.Prefix,
-            "ERR The client ID you want redirect to does not exist in this process, "
-                + $"or has not subscribed to {KeyTracker.Channel}"
-        );
         CommandContext.Require(
             session.Tracking is null || session.Tracking.IsBroadcast == options.IsBroadcast,
             "ERR You can't switch BCAST mode on/off before disabling tracking for this client"
         );
+    }
+
+    // Returns the mailbox that gets the invalidations in RESP3, or null if they go to a subscriber.
+    private static Mailbox? FindTarget(Session session, int redirect)
+    {
+        if (redirect == 0)
+        {
+            return session.OpenMailbox();
+        }
+
+        if (session.Services.Sessions.GetValueOrDefault(redirect)?.OpenForRedirect(session.User) is { } target)
+        {
+            return target;
+        }
+
+        // Both access tokens must have the same prefix. Otherwise the subscriber would see keys that its token does not
+        // allow.
+        Mailbox? subscriber = session.Services.MessageRouter.FindSubscriber(KeyTracker.Channel, redirect);
+        CommandContext.Require(
+            subscriber?.AllowedPrefix == session.User.Prefix,
+            "ERR The client ID you want redirect to does not exist in this process, "
+                + $"or neither uses RESP3 with the same access token nor has subscribed to {KeyTracker.Channel}"
+        );
+        return null;
     }
 
     private sealed record TrackingOptions(long Redirect, bool IsBroadcast, List<string> Prefixes);

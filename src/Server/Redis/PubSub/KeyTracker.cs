@@ -23,6 +23,9 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
     /// </summary>
     public int RedirectSessionId { get; set; }
 
+    /// <summary>The mailbox that gets the invalidations in RESP3; null if they go to a subscriber of RESP2.</summary>
+    public Mailbox? Target { get; set; }
+
     public bool IsBroadcast => isBroadcast;
 }
 
@@ -68,10 +71,10 @@ internal sealed partial class KeyTracker(
 
     /// <summary>
     /// Begins to track for a connection, and waits until the first poll has ended. Returns null, or an error. After an
-    /// error, the tracking is unchanged. <paramref name="redirect"/> is the new value of
-    /// <see cref="Tracking.RedirectSessionId"/>.
+    /// error, the tracking is unchanged. <paramref name="redirect"/> and <paramref name="target"/> are the new values
+    /// of <see cref="Tracking.RedirectSessionId"/> and <see cref="Tracking.Target"/>.
     /// </summary>
-    public async Task<Failure?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
+    public async Task<Failure?> AddAsync(Tracking tracking, string[] prefixes, int redirect, Mailbox? target)
     {
         Task firstPollEnded;
         lock (_lock)
@@ -82,6 +85,7 @@ internal sealed partial class KeyTracker(
             }
 
             tracking.RedirectSessionId = redirect;
+            tracking.Target = target;
             _clients.Add(tracking);
             _firstPoll ??= StartPolling();
             firstPollEnded = _firstPoll;
@@ -374,17 +378,19 @@ internal sealed partial class KeyTracker(
         Push? redirected = null;
         foreach (Tracking client in clients)
         {
-            if (client.RedirectSessionId == 0)
+            bool isSent;
+            if (client.Target is { } target)
             {
-                // Without a redirect, the client gets the RESP3 push "invalidate". With a redirect (below), the target
-                // gets a message on a channel, as RESP2 requires.
                 direct ??= pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
-                client.Mailbox.TryAdd(direct);
-                continue;
+                isSent = target.TryAdd(direct);
+            }
+            else
+            {
+                redirected ??= pushes.Create(EncodeKeys(keys, protocol: 2), isTailCounted: false, "message", Channel);
+                isSent = messages.TrySend(Channel, client.RedirectSessionId, redirected);
             }
 
-            redirected ??= pushes.Create(EncodeKeys(keys, protocol: 2), isTailCounted: false, "message", Channel);
-            if (!messages.TrySend(Channel, client.RedirectSessionId, redirected))
+            if (!isSent)
             {
                 // The target of the redirect has gone. The tracking client would miss invalidations, so it is
                 // disconnected.

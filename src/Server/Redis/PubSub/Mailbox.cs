@@ -6,7 +6,7 @@ namespace Diststore.Server.Redis.PubSub;
 /// <summary>A message or an invalidation, encoded once for all its receivers.</summary>
 /// <param name="Header">
 /// The number of elements, followed by all elements but the last. The header lacks the leading type marker, which
-/// depends on the receiver's protocol.
+/// depends on the receiver's protocol. If the header is empty, the tail is a whole reply.
 /// </param>
 /// <param name="Tail">The last element: the payload or the keys. Several pushes can share one tail.</param>
 /// <param name="Position">
@@ -114,12 +114,17 @@ internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, A
     /// </summary>
     public void Close()
     {
+        Discard();
+        disconnect();
+    }
+
+    /// <summary>Drops all pushes, and refuses further ones.</summary>
+    public void Discard()
+    {
         lock (_pushes)
         {
             _isClosed = true;
             _pushes.Clear();
         }
-
-        disconnect();
     }
 }

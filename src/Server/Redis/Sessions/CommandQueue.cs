@@ -327,7 +327,8 @@ internal sealed class CommandQueue(Session session)
             return;
         }
 
-        command.Result = new CommandResult(CommandStatus.Ok, entry?.Value);
+        int hits = entry is null ? 0 : 1;
+        command.Result = new CommandResult(CommandStatus.Ok, entry?.Value, Hits: hits, Misses: 1 - hits);
         command.HasBareValue = true;
     }
 

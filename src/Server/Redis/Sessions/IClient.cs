@@ -7,7 +7,14 @@ namespace Diststore.Server.Redis.Sessions;
 /// <param name="LocalAddress">The address that the client has connected to.</param>
 /// <param name="Disconnect">Closes the connection soon. Thread-safe.</param>
 /// <param name="Gone">Cancelled when the client has closed the connection.</param>
-internal sealed record Peer(IPEndPoint Address, EndPoint LocalAddress, Action Disconnect, CancellationToken Gone);
+/// <param name="Wake">Makes the connection notice a mailbox that another thread has opened. Thread-safe.</param>
+internal sealed record Peer(
+    IPEndPoint Address,
+    EndPoint LocalAddress,
+    Action Disconnect,
+    CancellationToken Gone,
+    Action? Wake = null
+);
 
 /// <summary>All that a session needs of its connection: access tokens, memory and the socket.</summary>
 internal interface IClient
@@ -29,7 +36,7 @@ internal interface IClient
     /// </summary>
     bool TryBecomeSubscriber();
 
-    /// <summary>Reports a finished command to the metrics, the stats and the logs.</summary>
+    /// <summary>Reports a finished command to the stats and the logs.</summary>
     void Report(QueuedCommand command);
 
     /// <summary>

@@ -44,6 +44,9 @@ internal sealed class QueuedCommand(RespRequest request, CommandSpec? spec)
 
     public Failure? Failure { get; set; }
 
+    /// <summary>True if it has failed a check, and so has never begun.</summary>
+    public bool IsRefused { get; set; }
+
     /// <summary>True if the failure closes the connection without a reply.</summary>
     public bool ClosesConnection { get; set; }
 

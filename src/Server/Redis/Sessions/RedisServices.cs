@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Security.Cryptography;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis;
@@ -45,6 +46,7 @@ internal sealed class RedisServices
         Publisher = new Publisher(Cluster, processId);
         Tracker = new KeyTracker(Cluster, Pushes, MessageRouter, Waiters);
         Announcer = new PrimaryAnnouncer(Cluster, MessageRouter, ConnectedGroups, OnPrimaryLost);
+        Counters = new RedisCounters(time);
         Random = random;
         MaxValueBytes = maxValueBytes;
     }
@@ -94,8 +96,12 @@ internal sealed class RedisServices
     /// <summary>The limit for the connections of both protocols.</summary>
     public int? MaxConnections { get; init; }
 
-    /// <summary>Returns the number of commands that the sessions have finished.</summary>
-    public Func<long>? CountCommands { get; init; }
+    public RedisCounters Counters { get; }
+
+    public Monitors Monitors { get; } = new();
+
+    /// <summary>A random id, by which tools notice that the process has restarted.</summary>
+    public string RunId { get; } = RandomNumberGenerator.GetHexString(40, lowercase: true);
 
     /// <summary>Lets other connections run.</summary>
     public Func<ValueTask> YieldAsync { get; init; } = static () => default;

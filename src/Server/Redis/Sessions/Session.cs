@@ -13,6 +13,9 @@ internal sealed class Session
     private readonly Dictionary<string, LogPosition> _watched = [];
     private int _watchedBytes;
 
+    // Guards the opening and the end of the mailbox, because a client that redirects opens it from its own thread.
+    private readonly Lock _mailboxLock = new();
+
     public Session(RedisServices services, IClient client, Peer peer, bool usesLocalCache)
     {
         Services = services;
@@ -72,7 +75,7 @@ internal sealed class Session
     /// <summary>True if a WATCH has not learned the versions of its keys, which then count as changed.</summary>
     public bool HasWatchFailed { get; set; }
 
-    /// <summary>The pushes for this client; null until it subscribes or tracks keys.</summary>
+    /// <summary>The pushes for this client; null until it listens, or another client redirects to it.</summary>
     public Mailbox? Mailbox { get; private set; }
 
     public bool IsSubscribed { get; set; }
@@ -80,7 +83,12 @@ internal sealed class Session
     /// <summary>Null while CLIENT TRACKING is off.</summary>
     public Tracking? Tracking { get; set; }
 
-    public bool IsSubscribedOrTracking => IsSubscribed || Tracking is not null;
+    public bool IsMonitor { get; private set; }
+
+    /// <summary>True if this client gets the invalidations of another one, and so must keep RESP3.</summary>
+    public bool IsRedirectTarget { get; private set; }
+
+    public bool IsListening => IsSubscribed || Tracking is not null || IsMonitor;
 
     /// <summary>
     /// True if the client may send only a few commands, because it could not tell other replies from messages.
@@ -119,7 +127,7 @@ internal sealed class Session
         if (user != User)
         {
             // Otherwise a subscriber would keep channels that only its former access token allows.
-            if (IsSubscribedOrTracking)
+            if (IsListening)
             {
                 Peer.Disconnect();
             }
@@ -152,32 +160,74 @@ internal sealed class Session
     /// <summary>Returns the mailbox, and creates it if necessary.</summary>
     public Mailbox OpenMailbox()
     {
-        if (Mailbox is null)
+        lock (_mailboxLock)
         {
-            Mailbox = new Mailbox(Id, User.Prefix, Group, Peer.Disconnect);
-            Services.Pushes.Add(Mailbox);
-        }
+            if (Mailbox is null)
+            {
+                Mailbox = new Mailbox(Id, User.Prefix, Group, Peer.Disconnect);
+                Services.Pushes.Add(Mailbox);
+            }
 
-        return Mailbox;
+            return Mailbox;
+        }
     }
 
-    /// <summary>Ends the subscriptions and the tracking, and drops the pushes.</summary>
+    /// <summary>
+    /// Returns the mailbox for the invalidations of another client; null if this client cannot take them. Both need the
+    /// same access token, because this client has not asked for pushes. Thread-safe.
+    /// </summary>
+    public Mailbox? OpenForRedirect(User other)
+    {
+        lock (_mailboxLock)
+        {
+            // A connection that ends first leaves the sessions, and then stops listening.
+            if (Replies.Protocol != 3 || other != User || IsMonitor || !Services.Sessions.ContainsKey(Id))
+            {
+                return null;
+            }
+
+            IsRedirectTarget = true;
+            Mailbox mailbox = OpenMailbox();
+            Peer.Wake?.Invoke();
+            return mailbox;
+        }
+    }
+
+    public void StartMonitor()
+    {
+        lock (_mailboxLock)
+        {
+            StopListening();
+            Mailbox = new Mailbox(Id, User.Prefix, Group, Peer.Disconnect);
+            Services.Monitors.Add(Mailbox);
+            IsMonitor = true;
+        }
+    }
+
+    /// <summary>Ends the subscriptions, the tracking and MONITOR, and drops the pushes.</summary>
     public void StopListening()
     {
-        if (Mailbox is null)
+        lock (_mailboxLock)
         {
-            return;
-        }
+            if (Mailbox is null)
+            {
+                return;
+            }
 
-        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
-        {
-            Services.MessageRouter.Unsubscribe(Mailbox, names: [], kind);
-        }
+            foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+            {
+                Services.MessageRouter.Unsubscribe(Mailbox, names: [], kind);
+            }
 
-        StopTracking();
-        Services.Pushes.Remove(Mailbox);
-        IsSubscribed = false;
-        Mailbox = null;
+            StopTracking();
+            Services.Pushes.Remove(Mailbox);
+            Services.Monitors.Remove(Mailbox);
+            Mailbox.Discard(); // a client that redirects to it must notice that it is gone
+            IsSubscribed = false;
+            IsMonitor = false;
+            IsRedirectTarget = false;
+            Mailbox = null;
+        }
     }
 
     public void StopTracking()
