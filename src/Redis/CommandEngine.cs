@@ -164,7 +164,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         }
 
         return DataCommands.Table.Find(command.Arguments) is DataCommandSpec spec
-            && command.Flags.HasFlag(spec.Flags)
+            && command.Flags.HasFlag(spec.FlagsFor(command.Keys))
             && spec.MatchesArity(command.Arguments.Length)
             && spec.Keys.CountIn(command.Arguments) == command.Keys.Length;
 

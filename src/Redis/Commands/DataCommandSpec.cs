@@ -71,6 +71,9 @@ internal sealed record DataCommandSpec(
     /// <summary>Returns whether the arguments make a command read values, although its flags do not say so.</summary>
     public Func<byte[][], bool>? ReadsValuesWith { get; init; }
 
+    /// <summary>True if it writes only to an optional second key. Without that key, it holds up no write.</summary>
+    public bool IsQueryWithOneKey { get; init; }
+
     /// <summary>
     /// Returns the database that the arguments name for the second key; null if they name no valid one.
     /// </summary>
@@ -87,10 +90,15 @@ internal sealed record DataCommandSpec(
 
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;
 
+    /// <summary>Returns the flags that a command with these keys needs.</summary>
+    public CommandFlags FlagsFor(string[] keys) =>
+        IsQueryWithOneKey && keys.Length == 1 ? Flags & ~(CommandFlags.Write | CommandFlags.Grows) : Flags;
+
     /// <summary>Returns the command for the primary.</summary>
     public ClientCommand ToCommand(byte[][] arguments, string[] keys, int protocol, KeyScope? scope = null)
     {
-        CommandFlags flags = ReadsValuesWith?.Invoke(arguments) == true ? Flags | CommandFlags.ReadsValues : Flags;
+        CommandFlags flags = FlagsFor(keys);
+        flags |= ReadsValuesWith?.Invoke(arguments) == true ? CommandFlags.ReadsValues : 0;
         return new ClientCommand(arguments, keys, flags, protocol, scope);
     }
 

@@ -195,9 +195,10 @@ internal sealed class RespWriter(int protocol = 2)
     public void Set(long count) => WriteHeader(Protocol == 3 ? '~' : '*', count);
 
     /// <summary>Writes a number with a fraction: a double in RESP3, and a bulk string in RESP2.</summary>
-    public void Double(double number)
+    public void Double(double number) => Double(Numbers.Format(number));
+
+    public void Double(string text)
     {
-        string text = Numbers.Format(number);
         if (Protocol == 3)
         {
             Raw(Encoding.ASCII.GetBytes($",{text}\r\n"));

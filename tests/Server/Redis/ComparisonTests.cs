@@ -13,7 +13,7 @@ namespace Diststore.Server.Tests.Redis;
 /// </summary>
 public sealed class ComparisonTests
 {
-    private const int MaxCommandsPerCrossing = 7500;
+    private const int MaxCommandsPerCrossing = 15_000;
     private const int MaxReportedDifferences = 5;
 
     private static readonly string[] CrossingKeys = ["l0", "h0", "s0", "z0"];

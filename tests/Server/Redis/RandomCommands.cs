@@ -74,6 +74,19 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         ZRANGESTORE z1 x0 E E BYLEX (REV); ZRANK x0 M
         """;
 
+    // Equal distances have no defined order, so all points differ. Redis sorts by its locale, unless it stores.
+    private const string GeoAndSort = """
+        GEOADD geo (NX) (XX) (CH) Point M (Point_M); GEOADD geo Point M Point M Point M|M|M (x); GEOADD geo 181|x 0 M
+        GEOPOS|GEOHASH geo M (M); GEODIST geo M M (Unit); 1:GEORADIUS|GEORADIUS_RO geo Point Length Unit
+        GEORADIUS geo Point Length Unit ASC|DESC (WITHDIST) (WITHHASH) (WITHCOORD) (COUNT_O) (STORE|STOREDIST_g2)
+        GEORADIUSBYMEMBER|GEORADIUSBYMEMBER_RO geo M 0|300|9000 km COUNT O (DESC) (WITHDIST) (STORE_g1); ZRANGE g2 0 -1
+        GEOSEARCH geo FROMLONLAT Point BYBOX Length Length Unit ASC (WITHCOORD) (ANY|STOREDIST|BYRADIUS|FROMMEMBER)
+        GEOSEARCHSTORE g2 geo FROMMEMBER M BYRADIUS Length Unit (COUNT_O) (STOREDIST); ZRANGE g1 0 -1 WITHSCORES
+        RPUSH ids J J; LTRIM ids -9 -1; MSET w1 D w2 D w3 V; HSET w4|w5 f D; SORT K LIMIT 0 0|x
+        SORT|SORT_RO ids (BY_w*|w*->f|none) (LIMIT_J_J) (DESC) (GET_#|w*|x) (GET_w*->f|w*->) (STORE_l1) (x)
+        SORT L|S|Z|H ALPHA (BY_none) (DESC) (LIMIT_J_J) STORE l1; SORT ids ALPHA (DESC)
+        """;
+
     // The replies of these are the same in Redis 7.0 and 7.2.
     private const string Streams = """
         XADD stream NextId M V (M_V); XADD stream NextId M V; XADD stream NextId M V; XADD stream NextId M V
@@ -103,7 +116,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         "XGROUP DESTROY stream Group; XTRIM stream MAXLEN 0|3; COPY t0 t1 REPLACE; RENAME t1 t0; DEL t1; SET a x"
     );
 
-    private static readonly string[] AnyPhase = FormsOf(Strings, Keys, Lists, Hashes, Sets, SortedSets);
+    private static readonly string[] AnyPhase = FormsOf(Strings, Keys, Lists, Hashes, Sets, SortedSets, GeoAndSort);
 
     private static readonly string[] Growing = FormsOf(
         "LPUSH|RPUSH l0 {M}; HSET h0 stays 1 {M_V|M}; SADD s0 stays {M}; ZADD z0 {D_M}; ZADD x0 {0_M}"
@@ -186,8 +199,8 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             return Enumerable.Repeat(word[1..^1], times).SelectMany(ExpandWord);
         }
 
-        bool isName = word == "BITFIELD_RO";
-        return isName ? [word] : word.Split('_').Select(choices => Fill(Pick(choices.Split('|'))));
+        bool isName = word.EndsWith("_RO", StringComparison.Ordinal);
+        return isName ? [Pick(word.Split('|'))] : word.Split('_').Select(choices => Fill(Pick(choices.Split('|'))));
     }
 
     private string Fill(string word) =>
@@ -230,6 +243,12 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             // Times in seconds and in milliseconds, far away or past.
             "T" => Pick("4000000000", "4000000001", "3999999999", "1", "0", "x"),
             "U" => Fill("T") + "499",
+
+            // A key with places, a point near the longitude 0 or 180, a distance and its unit.
+            "geo" => Pick("g0", "g0", "g0", "g0", "g0", "g1", "w3"),
+            "Point" => $"{Pick("", "-")}{Pick("0", "3", "179")}.{Fill("R")} {Pick("-0", "0", "60", "84")}.{Fill("R")}",
+            "Length" => Pick("0", "50", "300", "2000", "50000", "-1", "x"),
+            "Unit" => Pick("km", "km", "km", "m", "MI", "ft", "x"),
 
             // The key of a stream, and its groups, consumers and ids.
             "stream" => random.Next(30) == 0 ? Pick("a", "none") : Pick("t0", "t0", "t0", "t1"),

@@ -12,7 +12,7 @@ set -euo pipefail
 source=$(realpath "${1:?usage: tests/Server/Redis/suite.sh FOLDER [UNIT...]}")
 units=("${@:2}")
 ((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset,stream,stream-cgroups} bitops bitfield keyspace scan expire multi scripting
-  pubsub pubsubshard)
+  pubsub pubsubshard geo sort)
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../bench/cluster.sh"
 redis=${REDIS_SERVER:-redis-server}
