@@ -64,16 +64,23 @@ internal static class BitCommands
         byte[] former = context.StringOf(context.Key) ?? [];
         byte[] value = StringCommands.CopyOf(context, former, bit.EndByte);
         bit.WriteTo(value, context.IntegerAt(3));
-        UpdateIfChanged(context, former, value);
+        if (UpdateIfChanged(context, former, value))
+        {
+            context.NotifyString("setbit");
+        }
+
         context.Reply.Integer(bit.ReadFrom(former));
     }
 
-    private static void UpdateIfChanged(CommandContext context, byte[] former, byte[] value)
+    private static bool UpdateIfChanged(CommandContext context, byte[] former, byte[] value)
     {
-        if (!value.AsSpan().SequenceEqual(former))
+        bool isChanged = !value.AsSpan().SequenceEqual(former);
+        if (isChanged)
         {
             StringCommands.Update(context, value);
         }
+
+        return isChanged;
     }
 
     // BITCOUNT key [start stop [BYTE|BIT]]
@@ -169,7 +176,7 @@ internal static class BitCommands
 
         if (result.Length == 0)
         {
-            context.Keys.Delete(context.Key);
+            context.Keys.DeleteAndNotify(context.Key);
         }
         else
         {
@@ -192,10 +199,15 @@ internal static class BitCommands
         byte[] former = context.StringOf(context.Key) ?? [];
         byte[] value = writtenEnd == 0 ? former : StringCommands.CopyOf(context, former, writtenEnd);
         context.Reply.Array(operations.Count);
+        bool hasEvent = false; // as in Redis, each operation counts, even if a later one reverts it
         foreach (FieldOperation operation in operations)
         {
+            long before = operation.Field.ReadFrom(value);
             if (operation.ApplyTo(value) is { } number)
             {
+                hasEvent |=
+                    operation.Name != "GET"
+                    && (value.Length > former.Length || operation.Field.ReadFrom(value) != before);
                 context.Reply.Integer(number);
             }
             else
@@ -205,6 +217,10 @@ internal static class BitCommands
         }
 
         UpdateIfChanged(context, former, value);
+        if (hasEvent)
+        {
+            context.NotifyString("setbit");
+        }
     }
 
     private static List<FieldOperation> ReadOperations(CommandContext context)

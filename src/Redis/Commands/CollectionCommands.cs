@@ -28,7 +28,7 @@ internal static class CollectionCommands
     {
         FieldTable fields = OpenFields(context);
         context.ApplyToEach(first: 2, name => fields.Remove(name));
-        fields.Save();
+        fields.Save(context.Spec.Name);
     }
 
     /// <summary>HRANDFIELD and SRANDMEMBER.</summary>
@@ -60,10 +60,10 @@ internal static class CollectionCommands
     }
 
     /// <summary>Replaces the first key by a new collection, and replies with its length.</summary>
-    public static void Store(CommandContext context, Collection result)
+    public static void Store(CommandContext context, Collection result, string eventName)
     {
-        result.Items.MarkChanged(); // an empty result deletes the key
-        result.Save();
+        result.Items.MarkChanged(); // an empty result deletes the key, and emits only "del"
+        result.Save(result.Items.Count > 0 ? eventName : null);
         context.Reply.Integer(result.Items.Count);
     }
 

@@ -118,6 +118,9 @@ internal readonly record struct CommandContext(
         return Keys.ValueOf(key);
     }
 
+    /// <summary>Emits a keyspace event for the first key, which is a string.</summary>
+    public void NotifyString(string eventName) => Keys.Notify(KeyEventFlags.Strings, eventName, Key);
+
     /// <summary>Opens a key with the command's type, by default the first key.</summary>
     public Collection Open(Index keyIndex = default) => Open(Command.Keys[keyIndex], Spec.ValueKind);
 

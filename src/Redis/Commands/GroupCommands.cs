@@ -67,6 +67,7 @@ internal static class GroupCommands
         stream.Create();
         stream.Groups.Set(new StreamRecord(name, [id.ToBytes()], readCount));
         stream.Save();
+        stream.Notify(isNew ? "xgroup-create" : "xgroup-setid"); // also if nothing has changed
         context.Reply.Ok();
     }
 

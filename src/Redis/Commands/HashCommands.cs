@@ -41,7 +41,7 @@ internal static class HashCommands
             fields.Set(context[i], context[i + 1]);
         }
 
-        fields.Save();
+        fields.Save("hset");
         return fields.Count - countBefore;
     }
 
@@ -55,7 +55,7 @@ internal static class HashCommands
     {
         FieldTable fields = OpenFields(context);
         context.Reply.Integer(fields.TryAdd(context[2], context[3]));
-        fields.Save();
+        fields.Save("hset");
     }
 
     private static void Increment(CommandContext context)
@@ -68,7 +68,7 @@ internal static class HashCommands
         );
         CommandContext.RequireNoError(Numbers.AddOrGetError(number, increment, out long sum));
         fields.Set(context[2], Encoding.ASCII.GetBytes(sum.ToString(CultureInfo.InvariantCulture)));
-        fields.Save();
+        fields.Save("hincrby");
         context.Reply.Integer(sum);
     }
 
@@ -80,7 +80,7 @@ internal static class HashCommands
         CommandContext.Require(Numbers.ParseFloat(number) is not null, "ERR hash value is not a float");
         CommandContext.RequireNoError(Numbers.AddOrGetError(number, context[3], out byte[] sum));
         fields.Set(context[2], sum);
-        fields.Save();
+        fields.Save("hincrbyfloat");
         context.Reply.Bulk(sum);
     }
 

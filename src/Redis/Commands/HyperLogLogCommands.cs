@@ -30,6 +30,7 @@ internal static class HyperLogLogCommands
         if (isChanged)
         {
             StringCommands.Update(context, counter.ToValue());
+            context.NotifyString("pfadd");
         }
 
         context.Reply.Integer(isChanged);
@@ -39,6 +40,7 @@ internal static class HyperLogLogCommands
     private static void Merge(CommandContext context)
     {
         StringCommands.Update(context, UnionOf(context).ToValue());
+        context.NotifyString("pfadd");
         context.Reply.Ok();
     }
 

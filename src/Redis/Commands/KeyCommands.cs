@@ -52,11 +52,12 @@ internal static class KeyCommands
     {
         if (expiresAt <= context.Keys.Now)
         {
-            context.Keys.Delete(context.Key);
+            context.Keys.DeleteAndNotify(context.Key);
             return;
         }
 
         context.Keys.Put(context.Key, context.Keys.ValueOf(context.Key)!, context.FindKey()!.Format, expiresAt);
+        context.Keys.Notify(KeyEventFlags.Generic, expiresAt is null ? "persist" : "expire", context.Key);
     }
 
     /// <summary>Removes the expiry of the first key. Returns whether it had one.</summary>
@@ -81,7 +82,7 @@ internal static class KeyCommands
     }
 
     private static void Delete(CommandContext context) =>
-        context.Reply.Integer(context.Command.Keys.Count(context.Keys.Delete));
+        context.Reply.Integer(context.Command.Keys.Count(context.Keys.DeleteAndNotify));
 
     private static void TypeOf(CommandContext context)
     {
@@ -162,11 +163,16 @@ internal static class KeyCommands
     {
         CommandContext.RequireNoError(Databases.Parse(context[2], out _));
         CommandContext.Require(context.Key != context.SecondKey, SameKey);
-        context.Reply.Integer(TryMove(context, replaces: false));
+        context.Reply.Integer(TryMove(context, replaces: false, "move_from", "move_to"));
     }
 
     // The pages of a paged key stay where they are, because their keys have the id of the tree and not the user's key.
-    private static bool TryMove(CommandContext context, bool replaces)
+    private static bool TryMove(
+        CommandContext context,
+        bool replaces,
+        string sourceEvent = "rename_from",
+        string targetEvent = "rename_to"
+    )
     {
         if (context.Key == context.SecondKey || FindSource(context, replaces) is not { } source)
         {
@@ -175,6 +181,8 @@ internal static class KeyCommands
 
         CopyEntry(context, source);
         context.Keys.Delete(context.Key);
+        context.Keys.Notify(KeyEventFlags.Generic, sourceEvent, context.Key);
+        context.Keys.Notify(KeyEventFlags.Generic, targetEvent, context.SecondKey);
         return true;
     }
 
@@ -196,17 +204,23 @@ internal static class KeyCommands
         }
 
         CommandContext.Require(context.Key != context.SecondKey, SameKey);
-        EntryHeader? source = FindSource(context, replaces);
-        if (source?.Format.Tree is not null)
+        if (FindSource(context, replaces) is not { } source)
         {
-            context.Open(context.Key, context.KindOf(context.Key)).CopyTo(context.SecondKey);
+            context.Reply.Integer(0);
+            return;
         }
-        else if (source is not null)
+
+        if (source.Format.Tree is null)
         {
             CopyEntry(context, source);
         }
+        else
+        {
+            context.Open(context.Key, context.KindOf(context.Key)).CopyTo(context.SecondKey);
+        }
 
-        context.Reply.Integer(source is not null);
+        context.Keys.Notify(KeyEventFlags.Generic, "copy_to", context.SecondKey);
+        context.Reply.Integer(1);
     }
 
     private static void CopyEntry(CommandContext context, EntryHeader source) =>

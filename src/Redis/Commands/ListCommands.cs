@@ -47,6 +47,10 @@ internal static class ListCommands
     public static IEnumerable<Item> ReadFrom(PageTree items, Side side, long count) =>
         items.Read(side.RankOf(position: 0, items.Count), Math.Min(count, items.Count), side == Side.Right);
 
+    public static string PushEventOf(Side side) => side == Side.Left ? "lpush" : "rpush";
+
+    private static string PopEventOf(Side side) => side == Side.Left ? "lpop" : "rpop";
+
     // The element stays in the destination list, so a lost reply cannot lose it (see UnackedPops).
     private static DataCommandSpec BlockingMoveSpec(string name, int arity, Action<CommandContext> move) =>
         BlockSpec.WithTimeout(
@@ -66,7 +70,7 @@ internal static class ListCommands
                 Add(list.Items, side, new Item(Key: default, context[i]));
             }
 
-            list.Save();
+            list.Save(PushEventOf(side));
         }
 
         context.Reply.Integer(list.Items.Count);
@@ -100,13 +104,13 @@ internal static class ListCommands
     private static void PopOne(CommandContext context, Collection list, Side side, long count)
     {
         context.Reply.Bulk(Take(list.Items, side, count)[0].Value.Span);
-        list.Save();
+        list.Save(PopEventOf(side));
     }
 
     private static void PopMany(CommandContext context, Collection list, Side side, long count)
     {
         List<Item> taken = Take(list.Items, side, count);
-        list.Save();
+        list.Save(PopEventOf(side));
         WriteItems(context, taken.Count, taken);
     }
 
@@ -130,10 +134,14 @@ internal static class ListCommands
         Collection target = context.SecondKey == context.Key ? source : context.Open(keyIndex: 1);
         Item item = Take(source.Items, from, count: 1)[0];
         Add(target.Items, to, item);
-        target.Save();
-        if (source != target)
+        target.Save(PushEventOf(to));
+        if (source == target)
         {
-            source.Save();
+            source.Notify(PopEventOf(from));
+        }
+        else
+        {
+            source.Save(PopEventOf(from));
         }
 
         context.Reply.Bulk(item.Value.Span);
@@ -210,7 +218,7 @@ internal static class ListCommands
         CommandContext.Require(list.Items.Count > 0, "ERR no such key");
         long rank = ReadIndex(context, list.Items) ?? throw new CommandException("ERR index out of range");
         list.Items.Replace(rank, new Item(Key: default, context[3]));
-        list.Save();
+        list.Save("lset");
         context.Reply.Ok();
     }
 
@@ -227,13 +235,18 @@ internal static class ListCommands
         }
 
         list.Items.Insert(side == Side.Left ? pivot : pivot + 1, new Item(Key: default, context[4]));
-        list.Save();
+        list.Save("linsert");
         context.Reply.Integer(list.Items.Count);
     }
 
     private static void Trim(CommandContext context)
     {
         RankRange kept = ReadRange(context, out Collection list);
+        if (list.Items.Count > 0)
+        {
+            list.Notify("ltrim"); // also if all elements stay
+        }
+
         list.Items.Remove(kept.End, list.Items.Count - kept.End);
         list.Items.Remove(rank: 0, kept.First);
         list.Save();
@@ -263,7 +276,7 @@ internal static class ListCommands
         // The farthest run is removed first, so the positions of the others stay valid.
         runs.Reverse();
         runs.ForEach(run => RemoveAt(list.Items, side, run));
-        list.Save();
+        list.Save("lrem");
         context.Reply.Integer(runs.Sum(static run => run.Count));
     }
 

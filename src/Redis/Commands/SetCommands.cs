@@ -38,7 +38,7 @@ internal static class SetCommands
     {
         FieldTable members = OpenFields(context);
         context.ApplyToEach(first: 2, name => members.TryAdd(name));
-        members.Save();
+        members.Save("sadd");
     }
 
     private static void Pop(CommandContext context)
@@ -66,7 +66,7 @@ internal static class SetCommands
             set.Items.Remove(rank);
         }
 
-        set.Save();
+        set.Save("spop");
     }
 
     private static void Move(CommandContext context)
@@ -82,9 +82,9 @@ internal static class SetCommands
         bool exists = source.Remove(context[3]);
         if (exists)
         {
-            source.Save();
+            source.Save("srem");
             target.TryAdd(context[3]);
-            target.Save();
+            target.Save("sadd");
         }
 
         context.Reply.Integer(exists);
@@ -113,7 +113,7 @@ internal static class SetCommands
 
         if (context.Spec.MayWrite)
         {
-            Store(context, result);
+            Store(context, result, context.Spec.Name);
         }
         else
         {

@@ -100,7 +100,7 @@ internal static class SortedSetCommands
             }
         }
 
-        set.Save();
+        set.Save(options.HasFlag(AddOptions.Increments) ? "zincr" : "zadd");
         if (options.HasFlag(AddOptions.Increments))
         {
             WriteScore(context, score);
@@ -174,7 +174,7 @@ internal static class SortedSetCommands
     {
         SortedSet set = Open(context);
         context.ApplyToEach(first: 2, name => set.Remove(name));
-        set.Save();
+        set.Save("zrem");
     }
 
     private static void Pop(CommandContext context, Side side)
@@ -211,7 +211,7 @@ internal static class SortedSetCommands
         var positions = new RankRange(First: 0, Math.Min(count, set.Count));
         List<Member> taken = [.. SortedSetRanges.ReadFrom(set, side, positions)];
         set.Remove(side.RanksOf(positions, set.Count).First, taken.Count);
-        set.Save();
+        set.Save(side == Side.Left ? "zpopmin" : "zpopmax");
         return taken;
     }
 
@@ -291,7 +291,7 @@ internal static class SortedSetCommands
 
         if (context.Spec.MayWrite)
         {
-            Store(context, result);
+            Store(context, result, context.Spec.Name);
         }
         else
         {

@@ -110,7 +110,7 @@ internal static class SortedSetRanges
             set.Set(member.Name.Span, member.Score);
         }
 
-        CollectionCommands.Store(context, target);
+        CollectionCommands.Store(context, target, context.Spec.Name);
     }
 
     private static void Count(CommandContext context, By by) =>
@@ -120,7 +120,7 @@ internal static class SortedSetRanges
     {
         RankRange ranks = Find(context, by, Side.Left, out SortedSet set);
         set.Remove(ranks.First, ranks.Count);
-        set.Save();
+        set.Save(context.Spec.Name);
         context.Reply.Integer(ranks.Count);
     }
 

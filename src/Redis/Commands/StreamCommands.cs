@@ -74,6 +74,7 @@ internal static class StreamCommands
         UInt128 id = UInt128.Max(minId, lastId + 1);
         stream.Create();
         stream.Entries.Set(new StreamRecord(id.ToBytes(), [.. context.Arguments[fieldsAt..]]));
+        stream.Notify("xadd");
         trim.Apply(stream);
         stream.Save();
         context.Reply.Id(id);
@@ -122,7 +123,7 @@ internal static class StreamCommands
     {
         EntryStream stream = context.OpenStream();
         context.ApplyToEach(first: 2, id => stream.Exists && stream.Delete(StreamArguments.ReadId(id)));
-        stream.Save();
+        stream.Save("xdel");
     }
 
     private static void Trim(CommandContext context)
@@ -166,6 +167,7 @@ internal static class StreamCommands
         );
         stream.SetState(id, removedCount, maxDeletedId > 0 ? maxDeletedId : stream.MaxDeletedId);
         stream.Save();
+        stream.Notify("xsetid"); // also if nothing has changed
         context.Reply.Ok();
     }
 }

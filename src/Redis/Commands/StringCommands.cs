@@ -42,16 +42,38 @@ internal static class StringCommands
     ];
 
     /// <summary>Replaces a key of any type with a string. Deletes the key if the expiry has passed.</summary>
-    public static void Replace(CommandContext context, string key, byte[] value, DateTimeOffset? expiresAt = null)
+    public static void Replace(
+        CommandContext context,
+        string key,
+        byte[] value,
+        DateTimeOffset? expiresAt = null,
+        bool keepsExpiry = false
+    )
     {
         RequireLength(context, value.Length);
-        if (expiresAt <= context.Keys.Now)
+        KeySpace keys = context.Keys;
+        DateTimeOffset? keptExpiry = keepsExpiry ? keys.Find(key)?.ExpiresAt : null;
+        bool hasExpired = expiresAt <= keys.Now;
+        if (hasExpired)
         {
-            context.Keys.Delete(key);
-            return;
+            keys.Delete(key);
+        }
+        else
+        {
+            keys.Put(key, value, format: default, expiresAt ?? keptExpiry);
         }
 
-        context.Keys.Put(key, value, format: default, expiresAt);
+        keys.Notify(KeyEventFlags.Strings, "set", key);
+        if (expiresAt is not null)
+        {
+            keys.Notify(KeyEventFlags.Generic, "expire", key);
+        }
+
+        // Redis stores such a key, and lets it expire.
+        if (hasExpired)
+        {
+            keys.Notify(KeyEventFlags.Expired, "expired", key);
+        }
     }
 
     /// <summary>Changes the first key, which is a string or missing. It keeps its expiry and its media type.</summary>
@@ -154,11 +176,6 @@ internal static class StringCommands
         }
 
         DateTimeOffset? expiresAt = expiry.ReadTime(context);
-        if (expiry.Name == "KEEPTTL")
-        {
-            expiresAt = context.FindKey()?.ExpiresAt;
-        }
-
         byte[]? former = returnsFormer ? context.StringOf(context.Key) : null;
         bool stores = condition switch
         {
@@ -168,7 +185,7 @@ internal static class StringCommands
         };
         if (stores)
         {
-            Replace(context, context.Key, context[2], expiresAt);
+            Replace(context, context.Key, context[2], expiresAt, keepsExpiry: expiry.Name == "KEEPTTL");
         }
 
         if (stores && !returnsFormer)
@@ -226,7 +243,7 @@ internal static class StringCommands
     private static void GetAndDelete(CommandContext context)
     {
         Get(context);
-        context.Keys.Delete(context.Key);
+        context.Keys.DeleteAndNotify(context.Key);
     }
 
     private static void GetAndExpire(CommandContext context)
@@ -267,6 +284,7 @@ internal static class StringCommands
         byte[] value = CopyOf(context, context.StringOf(context.Key) ?? [], offset + bytes.Length);
         bytes.CopyTo(value, offset);
         Update(context, value);
+        context.NotifyString(context.Spec.Name);
         context.Reply.Integer(value.Length);
     }
 
@@ -285,6 +303,7 @@ internal static class StringCommands
         );
         CommandContext.RequireNoError(Numbers.AddOrGetError(number, amount, out long sum));
         Update(context, IntegerValue.Format(sum), NumberMediaType);
+        context.NotifyString("incrby");
         context.Reply.Integer(sum);
     }
 
@@ -294,6 +313,7 @@ internal static class StringCommands
             Numbers.AddOrGetError(context.StringOf(context.Key) ?? "0"u8, context[2], out byte[] sum)
         );
         Update(context, sum, NumberMediaType);
+        context.NotifyString("incrbyfloat");
         context.Reply.Bulk(sum);
     }
 

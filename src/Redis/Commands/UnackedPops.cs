@@ -114,7 +114,7 @@ internal static class UnackedPops
             }
         }
 
-        collection.Save();
+        collection.Save(kind == ValueKind.List ? ListCommands.PushEventOf(side) : "zadd");
         bool areAllBack = collection.Items.Count - countBefore == items.Count;
         return areAllBack ? null : $"{Uri.EscapeDataString(key)} has the member again";
     }

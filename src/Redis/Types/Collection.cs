@@ -98,7 +98,8 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     /// Stores the changes, once, and rewrites the user's key. Deletes the key if no element is left, unless it is a
     /// stream. If the key no longer names the trees, the primary deletes their pages later.
     /// </summary>
-    public void Save()
+    /// <param name="eventName">The keyspace event, if there are changes. A <c>del</c> of the key follows it.</param>
+    public void Save(string? eventName = null)
     {
         // A needless write would wake waiters and disturb WATCH.
         if (!Array.Exists(_trees, static tree => tree?.IsChanged == true))
@@ -106,9 +107,14 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
             return;
         }
 
+        if (eventName is not null)
+        {
+            Notify(eventName);
+        }
+
         if (Items.Count == 0 && Kind != ValueKind.Stream)
         {
-            Keys.Delete(key);
+            Keys.DeleteAndNotify(key);
             return;
         }
 
@@ -133,6 +139,20 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
         {
             TreeTasks.DeferIndexCleaning(Keys, TreeId);
         }
+    }
+
+    /// <summary>Emits a keyspace event for the key, in the class of its type.</summary>
+    public void Notify(string eventName)
+    {
+        KeyEventFlags eventClass = Kind switch
+        {
+            ValueKind.Hash => KeyEventFlags.Hashes,
+            ValueKind.List => KeyEventFlags.Lists,
+            ValueKind.Set => KeyEventFlags.Sets,
+            ValueKind.SortedSet => KeyEventFlags.SortedSets,
+            _ => KeyEventFlags.Streams,
+        };
+        Keys.Notify(eventClass, eventName, key);
     }
 
     private RootPage[] Parse(byte[] value) => CollectionValues.ReadTrees(Kind, value);

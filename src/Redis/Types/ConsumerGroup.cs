@@ -68,6 +68,11 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
     public void TouchConsumer(byte[] consumer, long now, bool isActive = false)
     {
         StreamRecord? known = Consumers.Find(consumer);
+        if (known is null)
+        {
+            stream.Notify("xgroup-createconsumer");
+        }
+
         if (isActive || known is null || Math.Abs(now - known.Time) >= SeenTimeResolutionMilliseconds)
         {
             long activeTime = known?.ActiveTime ?? StreamRecord.Unknown;
@@ -112,7 +117,11 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
         }
 
         consumerPending.Clear();
-        Consumers.Remove(consumer);
+        if (Consumers.Remove(consumer))
+        {
+            stream.Notify("xgroup-delconsumer");
+        }
+
         return count;
     }
 
@@ -123,7 +132,7 @@ internal sealed class ConsumerGroup(EntryStream stream, StreamRecord record)
         Pending.Clear();
         _pendingByConsumer.Clear();
         stream.Groups.Remove(Name);
-        stream.Save();
+        stream.Save("xgroup-destroy");
     }
 
     /// <inheritdoc cref="EntryStream.Save"/>

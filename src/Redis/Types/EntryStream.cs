@@ -113,6 +113,7 @@ internal sealed class EntryStream
         {
             SetState(LastId, RemovedCount + count, MaxDeletedId);
             _collection.Items.Remove(rank: 0, count);
+            Notify("xtrim");
         }
     }
 
@@ -139,7 +140,10 @@ internal sealed class EntryStream
     }
 
     /// <inheritdoc cref="Collection.Save"/>
-    public void Save() => _collection.Save();
+    public void Save(string? eventName = null) => _collection.Save(eventName);
+
+    /// <inheritdoc cref="Collection.Notify"/>
+    public void Notify(string eventName) => _collection.Notify(eventName);
 
     private UInt128 IdAt(long rank) => Length > 0 ? StreamIds.Read(_collection.Items[rank].Key) : 0;
 }

@@ -135,7 +135,7 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
     }
 
     /// <inheritdoc cref="Collection.Save"/>
-    public void Save() => collection.Save();
+    public void Save(string? eventName = null) => collection.Save(eventName);
 
     private static Field FieldOf(Item item) => new(item.Key[HashBytes..], item.Value);
 

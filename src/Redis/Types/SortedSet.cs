@@ -117,7 +117,7 @@ internal sealed class SortedSet(Collection collection)
     }
 
     /// <inheritdoc cref="Collection.Save"/>
-    public void Save() => collection.Save();
+    public void Save(string? eventName = null) => collection.Save(eventName);
 
     private static Member MemberOf(Item item) => new(item.Key[ScoreBytes..], CollectionValues.ReadScore(item.Key.Span));
 

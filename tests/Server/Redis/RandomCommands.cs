@@ -20,7 +20,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         GETEX K (PERSIST); GETEX K EXAT T (PERSIST); MSET K V K V (V); MSETNX K V K V; APPEND K V; SETRANGE K O V
         INCR K; DECR K; INCRBY K N; DECRBY K N; INCRBYFLOAT float I; INCRBYFLOAT K x; SETEX K -1 V; PSETEX K 0 V
         LCS K K (LEN) (IDX) (WITHMATCHLEN); LCS K K IDX MINMATCHLEN N; GETBIT K N; SETBIT K O 0|1|1|2
-        SETBIT K 70|200|511 1
+        SETBIT K 70|200|511 1; SETEX|PSETEX timed 999999999 V
         SETRANGE K O ÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿÿ; BITCOUNT K (N)
         BITCOUNT K N N (BIT|BYTE)
         BITCOUNT K O 150|-9 BIT; BITPOS K 0|1|2 (N); BITPOS K 0|1 N N (BIT|BYTE|x); BITPOS K 0|1 O 150|-9 BIT
@@ -116,6 +116,12 @@ internal sealed class RandomCommands(Random random, int members, double longShar
         "XGROUP DESTROY stream Group; XTRIM stream MAXLEN 0|3; COPY t0 t1 REPLACE; RENAME t1 t0; DEL t1; SET a x"
     );
 
+    // These do not wait in a transaction.
+    private static readonly string[] Blocking = FormsOf(
+        "BLPOP|BRPOP L L 0; BLMPOP 0 2 L L LEFT|RIGHT (COUNT_O); BLMOVE L L LEFT|RIGHT LEFT|RIGHT 0; BRPOPLPUSH L L 0",
+        "BZPOPMIN|BZPOPMAX Z Z 0; BZMPOP 0 2 Z Z MIN|MAX (COUNT_O)"
+    );
+
     private static readonly string[] AnyPhase = FormsOf(Strings, Keys, Lists, Hashes, Sets, SortedSets, GeoAndSort);
 
     private static readonly string[] Growing = FormsOf(
@@ -135,7 +141,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
     private int _streamTime = 1000;
 
     /// <summary>The forms of all commands that are drawn.</summary>
-    public static IEnumerable<string> Forms => [.. AnyPhase, .. ForStreams, .. Growing, .. Shrinking];
+    public static IEnumerable<string> Forms => [.. AnyPhase, .. Blocking, .. ForStreams, .. Growing, .. Shrinking];
 
     /// <summary>Returns one command, a transaction, or a few commands in another database.</summary>
     /// <param name="sent">The number of commands so far. Collections grow and shrink once in 1,000 commands.</param>
@@ -148,11 +154,12 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             IEnumerable<Drawn> parts = random
                 .GetItems(AnyPhase, 4)
                 .Select(Expand)
-                .Where(static part => part.GroupSize == 0);
+                .Where(static part => part.GroupSize == 0)
+                .SelectMany(WithExpiryCheck);
 
             // Redis also aborts after some writes that change nothing, such as LTRIM 0 -1. Those must not follow WATCH.
             Drawn[] watch = [Expand("WATCH a|s0"), Expand(Pick("APPEND a x", "DEL a", "SADD s0 M", "SREM s0 M"))];
-            return [.. watch, new("MULTI"), .. parts, Expand("EXEC|EXEC|EXEC|DISCARD")];
+            return [.. watch, new("MULTI"), Expand(Pick(Blocking)), .. parts, Expand("EXEC|EXEC|EXEC|DISCARD")];
         }
 
         if (dice == 1)
@@ -166,7 +173,7 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             < 920 => Shrinking,
             _ => Draining,
         };
-        return [Expand(Pick(dice < 25 ? ofPhase : AnyPhase))];
+        return WithExpiryCheck(Expand(Pick(dice < 25 ? ofPhase : AnyPhase)));
     }
 
     /// <summary>Returns one command for streams, or a transaction of them. All ids are explicit.</summary>
@@ -180,6 +187,12 @@ internal sealed class RandomCommands(Random random, int members, double longShar
             _ => [Expand(Pick(forms))],
         };
     }
+
+    // Redis stores a key whose time has passed. Until it notices that, a STORE with an empty result emits "del".
+    private static Drawn[] WithExpiryCheck(Drawn command) =>
+        command.Text.Split(' ') is ["SET", string key, .. var rest] && rest.Any(static word => word is "EXAT" or "PXAT")
+            ? [command, new($"EXISTS {key}")]
+            : [command];
 
     private static string[] FormsOf(params string[] texts) =>
         string.Join(';', texts).Split([';', '\n'], StringSplitOptions.TrimEntries);

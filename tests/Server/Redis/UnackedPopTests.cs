@@ -58,6 +58,24 @@ public sealed class UnackedPopTests
         );
     }
 
+    [Theory]
+    [InlineData("RPUSH a x", "BLPOP a 0", "lpush")]
+    [InlineData("LPUSH a x y", "BLMPOP 0 1 a RIGHT COUNT 2", "rpush")]
+    [InlineData("ZADD a 1 x", "BZPOPMIN a 0", "zadd")]
+    public async Task A_requeue_emits_the_event_of_a_push(string push, string pop, string expected)
+    {
+        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime);
+        using Wire client = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync();
+        await client.SendAsync(push, "CONFIG SET notify-keyspace-events Klz");
+        await server.RunElsewhereAsync(pop, attemptId: "0/a");
+        await subscriber.AskAsync("SUBSCRIBE __keyspace@0__:a");
+
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
+
+        Assert.Equal($"[message __keyspace@0__:a {expected}]", await subscriber.ReadAsync());
+    }
+
     [Fact]
     public async Task A_member_that_was_added_again_keeps_its_new_score_and_the_log_says_so()
     {

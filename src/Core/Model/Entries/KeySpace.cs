@@ -81,7 +81,7 @@ public sealed class KeySpace
     /// <summary>A measure of the batch's work so far: the bytes that its commands have read and written.</summary>
     public long UsedBytes { get; private set; }
 
-    /// <summary>The number of changes and messages of the batch so far. If it rises, a command has written.</summary>
+    /// <summary>The number of changes, messages and events of the batch. If it rises, a command has written.</summary>
     public int WriteCount { get; private set; }
 
     /// <summary>
@@ -221,6 +221,18 @@ public sealed class KeySpace
         return exists;
     }
 
+    /// <summary>Deletes a key, and emits <c>del</c> if it existed. Returns whether it existed.</summary>
+    public bool DeleteAndNotify(string key)
+    {
+        bool existed = Delete(key);
+        if (existed)
+        {
+            Notify(KeyEventFlags.Generic, "del", key);
+        }
+
+        return existed;
+    }
+
     /// <summary>Deletes a key that is known to exist, without reading it.</summary>
     public void DeleteExisting(string key) => Set(TombstoneOf(key));
 
@@ -257,14 +269,15 @@ public sealed class KeySpace
     public void Notify(KeyEventFlags eventClass, string name, string key)
     {
         KeyEventFlags channels = EventFlags & KeyEventFlags.Channels;
-
-        // A rollback can make room again, and keeps the events of expired keys. So these are never left out.
-        bool hasRoom = Events.Count < MaxEvents || eventClass == KeyEventFlags.Expired;
+        bool hasRoom = Events.Count < MaxEvents;
         if (channels != KeyEventFlags.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
         {
             Events.Add(
                 new Message(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(name), Event: channels | eventClass)
             );
+
+            // Otherwise a command that changes nothing, such as LTRIM 0 -1, would have no batch to commit its event.
+            WriteCount += eventClass == KeyEventFlags.Expired ? 0 : 1;
         }
     }
 
@@ -322,6 +335,7 @@ public sealed class KeySpace
             NewTrees.Count,
             Messages.Count,
             Events.Count,
+            ExpiredKeys.Count,
             HasRemovedElements
         );
     }
@@ -360,10 +374,12 @@ public sealed class KeySpace
         Messages.RemoveRange(counters.Messages, Messages.Count - counters.Messages);
         HasRemovedElements = counters.HasRemovedElements;
 
-        // Expired keys keep their tombstones.
-        List<Message> undone = Events[counters.Events..];
-        Events.RemoveRange(counters.Events, undone.Count);
-        Events.AddRange(undone.Where(static message => message.Event.HasFlag(KeyEventFlags.Expired)));
+        // Expired keys keep their tombstones, and so their events.
+        Events.RemoveRange(counters.Events, Events.Count - counters.Events);
+        for (int i = counters.ExpiredKeys; i < ExpiredKeys.Count; i++)
+        {
+            Notify(KeyEventFlags.Expired, "expired", ExpiredKeys[i]);
+        }
     }
 
     /// <summary>Begins the next command, which has limits of its own.</summary>
@@ -496,6 +512,7 @@ public sealed class KeySpace
         int Trees,
         int Messages,
         int Events,
+        int ExpiredKeys,
         bool HasRemovedElements
     );
 
