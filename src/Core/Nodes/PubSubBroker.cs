@@ -78,7 +78,7 @@ internal sealed class PubSubBroker(NodeContext context, RoleManager roleManager,
     public bool OnCommitted(Message[] messages)
     {
         CloseSilentSessions();
-        if (messages is [{ Event: not KeyEventFlags.None }, ..])
+        if (messages is [{ Event: not KeyEventMask.None }, ..])
         {
             EnqueueEvents(messages);
             return _sessions.Count > 0;

@@ -59,7 +59,7 @@ internal static class CollectionCommands
         }
     }
 
-    /// <summary>Replaces the first key by a new collection, and replies with its length.</summary>
+    /// <summary>Replaces a key by its new collection, and replies with its length.</summary>
     public static void Store(CommandContext context, Collection result, string eventName)
     {
         result.Items.MarkChanged(); // an empty result deletes the key, and emits only "del"

@@ -119,7 +119,7 @@ internal readonly record struct CommandContext(
     }
 
     /// <summary>Emits a keyspace event for the first key, which is a string.</summary>
-    public void NotifyString(string eventName) => Keys.Notify(KeyEventFlags.Strings, eventName, Key);
+    public void NotifyString(string eventName) => Keys.Notify(KeyEventMask.Strings, eventName, Key);
 
     /// <summary>Opens a key with the command's type, by default the first key.</summary>
     public Collection Open(Index keyIndex = default) => Open(Command.Keys[keyIndex], Spec.ValueKind);

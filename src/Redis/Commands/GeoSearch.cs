@@ -168,7 +168,7 @@ internal sealed class GeoSearch(CommandContext context)
             set.Set(member.Name.Span, _options.Contains("STOREDIST") ? distance : member.Score);
         }
 
-        SortedResults.Store(context, target, result, _isRadius ? "georadiusstore" : "geosearchstore");
+        CollectionCommands.Store(context, result, _isRadius ? "georadiusstore" : "geosearchstore");
     }
 
     private void Write(Match match)

@@ -24,7 +24,7 @@ internal sealed record DeleteKeys([property: Id(0)] string[] Keys) : Command
 
 /// <summary>Stores the cluster's flags for keyspace events.</summary>
 [GenerateSerializer, Immutable, Alias("redis.seteventflags")]
-internal sealed record SetEventFlags([property: Id(0)] KeyEventFlags Flags) : Command;
+internal sealed record SetEventFlags([property: Id(0)] KeyEventMask Flags) : Command;
 
 /// <summary>Deletes one of the <see cref="UnackedPops"/>, because its client has the elements.</summary>
 [GenerateSerializer, Immutable, Alias("redis.ackpop")]

@@ -57,7 +57,7 @@ internal static class KeyCommands
         }
 
         context.Keys.Put(context.Key, context.Keys.ValueOf(context.Key)!, context.FindKey()!.Format, expiresAt);
-        context.Keys.Notify(KeyEventFlags.Generic, expiresAt is null ? "persist" : "expire", context.Key);
+        context.Keys.Notify(KeyEventMask.Generic, expiresAt is null ? "persist" : "expire", context.Key);
     }
 
     /// <summary>Removes the expiry of the first key. Returns whether it had one.</summary>
@@ -181,8 +181,8 @@ internal static class KeyCommands
 
         CopyEntry(context, source);
         context.Keys.Delete(context.Key);
-        context.Keys.Notify(KeyEventFlags.Generic, sourceEvent, context.Key);
-        context.Keys.Notify(KeyEventFlags.Generic, targetEvent, context.SecondKey);
+        context.Keys.Notify(KeyEventMask.Generic, sourceEvent, context.Key);
+        context.Keys.Notify(KeyEventMask.Generic, targetEvent, context.SecondKey);
         return true;
     }
 
@@ -219,7 +219,7 @@ internal static class KeyCommands
             context.Open(context.Key, context.KindOf(context.Key)).CopyTo(context.SecondKey);
         }
 
-        context.Keys.Notify(KeyEventFlags.Generic, "copy_to", context.SecondKey);
+        context.Keys.Notify(KeyEventMask.Generic, "copy_to", context.SecondKey);
         context.Reply.Integer(1);
     }
 

@@ -13,12 +13,12 @@ internal static class KeyEvents
     public const string Setting = "notify-keyspace-events";
 
     private const string ClassLetters = "g$lshzxet"; // "A" stands for all of them
-    private const string Letters = "KE" + ClassLetters; // in the order of the bits of KeyEventFlags
+    private const string Letters = "KE" + ClassLetters; // in the order of the bits of KeyEventMask
 
     private static ReadOnlySpan<byte> ChannelPrefix => "__key"u8;
 
     /// <summary>Reads the value of the setting, or throws <see cref="CommandException"/>.</summary>
-    public static KeyEventFlags Parse(byte[] value)
+    public static KeyEventMask Parse(byte[] value)
     {
         int bits = 0;
         foreach (char letter in Errors.ToShortText(value).Replace("A", ClassLetters, StringComparison.Ordinal))
@@ -32,13 +32,13 @@ internal static class KeyEvents
             bits |= 1 << bit;
         }
 
-        return (KeyEventFlags)bits;
+        return (KeyEventMask)bits;
     }
 
     /// <summary>Returns the value of the setting. As in Redis, the letters of the channels come last.</summary>
-    public static string Format(KeyEventFlags flags) =>
-        LettersOf(flags & ~KeyEventFlags.Channels).Replace(ClassLetters, "A", StringComparison.Ordinal)
-        + LettersOf(flags & KeyEventFlags.Channels);
+    public static string Format(KeyEventMask flags) =>
+        LettersOf(flags & ~KeyEventMask.Channels).Replace(ClassLetters, "A", StringComparison.Ordinal)
+        + LettersOf(flags & KeyEventMask.Channels);
 
     /// <summary>Returns whether a subscription can get keyspace events.</summary>
     public static bool MayMatch(string name, bool isPattern)
@@ -58,7 +58,7 @@ internal static class KeyEvents
         }
 
         int database = DatabasePrefixes.Of(stored);
-        if (keyEvent.Event.HasFlag(KeyEventFlags.KeyChannel))
+        if (keyEvent.Event.HasFlag(KeyEventMask.KeyChannel))
         {
             yield return new Message(
                 [.. Encoding.ASCII.GetBytes($"__keyspace@{database}__:"), .. key],
@@ -66,7 +66,7 @@ internal static class KeyEvents
             );
         }
 
-        if (keyEvent.Event.HasFlag(KeyEventFlags.NameChannel))
+        if (keyEvent.Event.HasFlag(KeyEventMask.NameChannel))
         {
             yield return new Message(
                 [.. Encoding.ASCII.GetBytes($"__keyevent@{database}__:"), .. keyEvent.Payload!],
@@ -75,6 +75,6 @@ internal static class KeyEvents
         }
     }
 
-    private static string LettersOf(KeyEventFlags flags) =>
-        string.Concat(Letters.Where((_, bit) => flags.HasFlag((KeyEventFlags)(1 << bit))));
+    private static string LettersOf(KeyEventMask flags) =>
+        string.Concat(Letters.Where((_, bit) => flags.HasFlag((KeyEventMask)(1 << bit))));
 }

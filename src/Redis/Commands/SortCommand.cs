@@ -196,7 +196,7 @@ internal sealed class SortCommand(CommandContext context)
             result.Items.Insert(result.Items.Count, new Item(Key: default, value));
         }
 
-        SortedResults.Store(context, context.SecondKey, result, "sortstore");
+        CollectionCommands.Store(context, result, "sortstore");
     }
 
     private sealed record Weighted(ReadOnlyMemory<byte> Element, double Number, ReadOnlyMemory<byte> Text);

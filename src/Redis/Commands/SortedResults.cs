@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Redis.Types;
 
 namespace Diststore.Redis.Commands;
 
@@ -38,25 +37,6 @@ internal static class SortedResults
         while (heap.Count > 0)
         {
             yield return heap.Dequeue();
-        }
-    }
-
-    /// <summary>Replaces a key by its new collection, and emits the event.</summary>
-    public static void Store(CommandContext context, string key, Collection result, string eventName)
-    {
-        bool existed = context.Keys.Find(key) is not null;
-        CollectionCommands.Store(context, result);
-        if (result.Items.Count > 0)
-        {
-            context.Keys.Notify(
-                result.Kind == ValueKind.List ? KeyEventFlags.Lists : KeyEventFlags.SortedSets,
-                eventName,
-                key
-            );
-        }
-        else if (existed)
-        {
-            context.Keys.Notify(KeyEventFlags.Generic, "del", key);
         }
     }
 

@@ -63,16 +63,16 @@ internal static class StringCommands
             keys.Put(key, value, format: default, expiresAt ?? keptExpiry);
         }
 
-        keys.Notify(KeyEventFlags.Strings, "set", key);
+        keys.Notify(KeyEventMask.Strings, "set", key);
         if (expiresAt is not null)
         {
-            keys.Notify(KeyEventFlags.Generic, "expire", key);
+            keys.Notify(KeyEventMask.Generic, "expire", key);
         }
 
         // Redis stores such a key, and lets it expire.
         if (hasExpired)
         {
-            keys.Notify(KeyEventFlags.Expired, "expired", key);
+            keys.Notify(KeyEventMask.Expired, "expired", key);
         }
     }
 

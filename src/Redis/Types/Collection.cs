@@ -144,13 +144,13 @@ internal sealed class Collection(KeySpace keys, string key, ValueKind kind, int 
     /// <summary>Emits a keyspace event for the key, in the class of its type.</summary>
     public void Notify(string eventName)
     {
-        KeyEventFlags eventClass = Kind switch
+        KeyEventMask eventClass = Kind switch
         {
-            ValueKind.Hash => KeyEventFlags.Hashes,
-            ValueKind.List => KeyEventFlags.Lists,
-            ValueKind.Set => KeyEventFlags.Sets,
-            ValueKind.SortedSet => KeyEventFlags.SortedSets,
-            _ => KeyEventFlags.Streams,
+            ValueKind.Hash => KeyEventMask.Hashes,
+            ValueKind.List => KeyEventMask.Lists,
+            ValueKind.Set => KeyEventMask.Sets,
+            ValueKind.SortedSet => KeyEventMask.SortedSets,
+            _ => KeyEventMask.Streams,
         };
         Keys.Notify(eventClass, eventName, key);
     }

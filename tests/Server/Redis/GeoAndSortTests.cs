@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Stores;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
@@ -95,13 +94,13 @@ public sealed class GeoAndSortTests
     }
 
     [Theory]
-    [InlineData("SORT {0} ALPHA STORE to", KeyEventFlags.Lists, "sortstore")]
-    [InlineData("GEORADIUS {0} 1 1 1 km STOREDIST to", KeyEventFlags.SortedSets, "georadiusstore")]
-    [InlineData("GEOSEARCHSTORE to {0} FROMMEMBER a BYBOX 1 1 km", KeyEventFlags.SortedSets, "geosearchstore")]
-    public void A_stored_result_emits_its_event(string form, KeyEventFlags eventClass, string name)
+    [InlineData("SORT {0} ALPHA STORE to", KeyEventMask.Lists, "sortstore")]
+    [InlineData("GEORADIUS {0} 1 1 1 km STOREDIST to", KeyEventMask.SortedSets, "georadiusstore")]
+    [InlineData("GEOSEARCHSTORE to {0} FROMMEMBER a BYBOX 1 1 km", KeyEventMask.SortedSets, "geosearchstore")]
+    public void A_stored_result_emits_its_event(string form, KeyEventMask eventClass, string name)
     {
         Execute("GEOADD places 1 1 a");
-        _keys.EventFlags = KeyEventFlags.NameChannel | KeyEventFlags.Generic | eventClass;
+        _keys.EventFlags = KeyEventMask.NameChannel | KeyEventMask.Generic | eventClass;
 
         Assert.Equal(
             [":1", ":0", ":0"],

@@ -210,7 +210,7 @@ public sealed class KeyEventTests
             arrived.Clear();
             await client.AskAsync("INCR a");
             Assert.Empty(await TakeEventsAsync(client, subscriber));
-            return arrived.Count(static message => message.Event != KeyEventFlags.None);
+            return arrived.Count(static message => message.Event != KeyEventMask.None);
         }
     }
 

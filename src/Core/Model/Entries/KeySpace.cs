@@ -123,7 +123,7 @@ public sealed class KeySpace
     internal List<Message> Messages { get; } = [];
 
     /// <summary>Selects the keyspace events that are collected.</summary>
-    internal KeyEventFlags EventFlags { get; set; }
+    internal KeyEventMask EventFlags { get; set; }
 
     /// <summary>The keyspace events to publish after the commit.</summary>
     internal List<Message> Events { get; } = [];
@@ -227,7 +227,7 @@ public sealed class KeySpace
         bool existed = Delete(key);
         if (existed)
         {
-            Notify(KeyEventFlags.Generic, "del", key);
+            Notify(KeyEventMask.Generic, "del", key);
         }
 
         return existed;
@@ -266,23 +266,23 @@ public sealed class KeySpace
     /// <param name="eventClass">The class.</param>
     /// <param name="name">The name of the event, such as <c>del</c>.</param>
     /// <param name="key">The stored key.</param>
-    public void Notify(KeyEventFlags eventClass, string name, string key)
+    public void Notify(KeyEventMask eventClass, string name, string key)
     {
-        KeyEventFlags channels = EventFlags & KeyEventFlags.Channels;
+        KeyEventMask channels = EventFlags & KeyEventMask.Channels;
         bool hasRoom = Events.Count < MaxEvents;
-        if (channels != KeyEventFlags.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
+        if (channels != KeyEventMask.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
         {
             Events.Add(
                 new Message(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(name), Event: channels | eventClass)
             );
 
             // Otherwise a command that changes nothing, such as LTRIM 0 -1, would have no batch to commit its event.
-            WriteCount += eventClass == KeyEventFlags.Expired ? 0 : 1;
+            WriteCount += eventClass == KeyEventMask.Expired ? 0 : 1;
         }
     }
 
     /// <summary>Stores the cluster's flags for keyspace events. No rollback may follow.</summary>
-    public void SetEventFlags(KeyEventFlags flags)
+    public void SetEventFlags(KeyEventMask flags)
     {
         Put(SystemKeys.EventFlags, IntegerValue.Format((long)flags));
         EventFlags = flags;
@@ -378,7 +378,7 @@ public sealed class KeySpace
         Events.RemoveRange(counters.Events, Events.Count - counters.Events);
         for (int i = counters.ExpiredKeys; i < ExpiredKeys.Count; i++)
         {
-            Notify(KeyEventFlags.Expired, "expired", ExpiredKeys[i]);
+            Notify(KeyEventMask.Expired, "expired", ExpiredKeys[i]);
         }
     }
 
@@ -429,7 +429,7 @@ public sealed class KeySpace
         // No rollback undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
         _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1);
         ExpiredKeys.Add(key);
-        Notify(KeyEventFlags.Expired, "expired", key);
+        Notify(KeyEventMask.Expired, "expired", key);
         return StateOf(key);
     }
 

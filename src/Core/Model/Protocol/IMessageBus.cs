@@ -32,11 +32,11 @@ public sealed record Message(
     [property: Id(0)] byte[] Channel,
     [property: Id(1)] byte[]? Payload,
     [property: Id(2)] bool IsSharded = false,
-    [property: Id(3)] KeyEventFlags Event = KeyEventFlags.None
+    [property: Id(3)] KeyEventMask Event = KeyEventMask.None
 )
 {
     /// <summary>Takes the place of keyspace events for which the primary has no room.</summary>
-    public static Message LostEvents { get; } = new(Channel: [], Payload: null, Event: KeyEventFlags.Channels);
+    public static Message LostEvents { get; } = new(Channel: [], Payload: null, Event: KeyEventMask.Channels);
 
     /// <summary>Its approximate memory including its slot in a queue, in bytes.</summary>
     public int SizeBytes => (2 * Command.ArgumentOverheadBytes) + Channel.Length + (Payload?.Length ?? 0);

@@ -82,7 +82,7 @@ public sealed record KeyTotals(
     [property: Id(3)] long EvictedKeys,
     [property: Id(4)] int InSync,
     [property: Id(5)] int[] EvictableDatabases,
-    [property: Id(6)] KeyEventFlags EventFlags = KeyEventFlags.None,
+    [property: Id(6)] KeyEventMask EventFlags = KeyEventMask.None,
     [property: Id(7)] long ExpiredKeys = 0,
     [property: Id(8)] long PeakBytes = 0
 );

@@ -116,15 +116,15 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
     {
         if (isEviction)
         {
-            keys.Notify(KeyEventFlags.Evicted, "evicted", key);
+            keys.Notify(KeyEventMask.Evicted, "evicted", key);
         }
         else if (isDeleted)
         {
-            keys.Notify(KeyEventFlags.Generic, "del", key);
+            keys.Notify(KeyEventMask.Generic, "del", key);
         }
         else
         {
-            keys.Notify(KeyEventFlags.Strings, "set", key);
+            keys.Notify(KeyEventMask.Strings, "set", key);
         }
     }
 

@@ -62,7 +62,7 @@ internal sealed class WriteLoop(
     public LargeWriteSlot Large { get; } = new(context);
 
     /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
-    public KeyEventFlags EventFlags { get; private set; }
+    public KeyEventMask EventFlags { get; private set; }
 
     /// <summary>The number of keys that have expired since this node became the primary.</summary>
     public long ExpiredKeys { get; private set; }
@@ -210,7 +210,7 @@ internal sealed class WriteLoop(
 
         _inFlight = null;
         Entry? eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);
-        EventFlags = eventFlags is null ? KeyEventFlags.None : (KeyEventFlags)SystemKeys.ReadSequence(eventFlags);
+        EventFlags = eventFlags is null ? KeyEventMask.None : (KeyEventMask)SystemKeys.ReadSequence(eventFlags);
         primary.SetReady();
         await MakeRoomAsync();
         while (!primary.HasEnded)

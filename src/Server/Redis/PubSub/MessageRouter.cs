@@ -285,7 +285,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 if (reply.Messages is { } messages)
                 {
                     int[] receivers = Array.ConvertAll(messages, message =>
-                        message.Event == KeyEventFlags.None ? Deliver(message) : DeliverKeyEvent(message)
+                        message.Event == KeyEventMask.None ? Deliver(message) : DeliverKeyEvent(message)
                     );
                     // The higher Number confirms this reply to the primary. The next poll also reports how many
                     // receivers each message had.

@@ -5,7 +5,7 @@ namespace Diststore.Core.Model.Entries;
 /// stored as a number, so the values must not change.
 /// </summary>
 [Flags]
-public enum KeyEventFlags
+public enum KeyEventMask
 {
     /// <summary>No events.</summary>
     None = 0,
