@@ -51,9 +51,11 @@ public sealed class KeyEventTests
             stored = first.Stored;
         }
 
+        await stored.ForgetViewAsync(stored.State.HighestEpoch, Guid.NewGuid()); // the registry was in memory
+
         await using TestServer server = await TestServer.StartAsync(disk: _ => stored);
         using Wire client = await server.ConnectAsync();
-        await Eventually.TrueAsync(async () => await client.AskAsync("DEL a") == ":0");
+
         using Wire subscriber = await SubscribeAsync(server);
         await client.AskAsync("SET a 1");
 
