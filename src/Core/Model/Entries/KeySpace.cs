@@ -20,7 +20,7 @@ public sealed class KeySpace
     /// </summary>
     public const int LookupWork = 512;
 
-    /// <summary>The most keyspace events that a batch collects. So many exceed the limit of the broker anyway.</summary>
+    /// <summary>The most keyspace events that a batch collects. So many exceed the broker's limit anyway.</summary>
     internal const int MaxEvents = 1 << 16;
 
     private const int WorkBetweenClockReadings = 16 << 10;

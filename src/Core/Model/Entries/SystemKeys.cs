@@ -23,7 +23,7 @@ public static class SystemKeys
     /// </summary>
     public const string ShortIdempotencyExpiredThrough = "\0void-short";
 
-    /// <summary>The system key of the cluster's <see cref="KeyEventMask"/>. Its value is a number, as decimal text.</summary>
+    /// <summary>The system key of the cluster's <see cref="KeyEventMask"/>. Its value is a decimal number.</summary>
     public const string EventFlags = "\0k";
 
     /// <summary>The lowest key that is not a system key.</summary>

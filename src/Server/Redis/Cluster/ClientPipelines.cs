@@ -51,7 +51,7 @@ internal sealed class ClientPipelines(
         return outcome;
     }
 
-    /// <summary>Sends a large command. The primary makes up for its cost by a pause, so that is not remembered.</summary>
+    /// <summary>Sends a large command. Its cost is not remembered, because the primary pauses instead.</summary>
     public async Task<PipelineOutcome> SendLargeAsync(Command command)
     {
         PipelineOutcome outcome = await sender.SendLargeAsync(command, _inDoubt);
