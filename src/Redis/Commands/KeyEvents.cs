@@ -62,7 +62,8 @@ internal static class KeyEvents
         {
             yield return new Message(
                 [.. Encoding.ASCII.GetBytes($"__keyspace@{database}__:"), .. key],
-                keyEvent.Payload
+                keyEvent.Payload,
+                Event: keyEvent.Event
             );
         }
 
@@ -70,7 +71,8 @@ internal static class KeyEvents
         {
             yield return new Message(
                 [.. Encoding.ASCII.GetBytes($"__keyevent@{database}__:"), .. keyEvent.Payload!],
-                key
+                key,
+                Event: keyEvent.Event
             );
         }
     }

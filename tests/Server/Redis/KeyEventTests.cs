@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
+using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -123,6 +124,21 @@ public sealed class KeyEventTests
     }
 
     [Fact]
+    public async Task A_command_that_replaces_an_expired_key_emits_the_expiry_first()
+    {
+        var time = new TestTime { HasSystemTimers = true };
+        await using TestServer server = await TestServer.StartAsync(nodeTime: time, portTime: TimeProvider.System);
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync($"{Set} KA", "SADD source 1", "SET old 1 EX 100");
+        using Wire subscriber = await SubscribeAsync(server);
+        time.JumpWall(TimeSpan.FromSeconds(101));
+
+        await client.AskAsync("SUNIONSTORE old source");
+
+        Assert.Equal(["0 old expired", "0 old sunionstore"], await TakeEventsAsync(client, subscriber));
+    }
+
+    [Fact]
     public async Task A_repeated_request_emits_nothing_twice()
     {
         await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
@@ -171,6 +187,58 @@ public sealed class KeyEventTests
         Assert.Null(await subscriber.ReadAsync());
         Assert.Equal(":1", await client.AskAsync("PUBLISH news 1"));
         Assert.Equal("[pmessage news* news 1]", await other.ReadAsync());
+    }
+
+    [Fact]
+    public async Task Only_patterns_that_can_match_events_answer_for_their_matching_time()
+    {
+        const int Count = 3000;
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        using Wire subscriber = await SubscribeAsync(server);
+        using Wire other = await SubscribeToManyAsync("news");
+
+        string flood = $"EVAL {Wire.Quote($"for i = 1, {Count} do redis.call('incr', 'a') end")} 0";
+
+        await client.SendAsync($"{Set} KEA", flood);
+        await subscriber.ReadAsync(2 * Count);
+        Assert.Equal("[pong ]", await other.AskAsync("PING"));
+
+        using Wire wildcards = await SubscribeToManyAsync("*news");
+        await client.AskAsync(flood);
+        Assert.Null(await wildcards.ReadAsync());
+        Assert.Equal("[pong ]", await other.AskAsync("PING"));
+
+        async Task<Wire> SubscribeToManyAsync(string prefix)
+        {
+            Wire wire = await server.ConnectAsync();
+            IEnumerable<string> patterns = Enumerable.Range(0, Count / 2).Select(number => $"{prefix}{number}*");
+            await wire.WriteAsync(Wire.Encode($"PSUBSCRIBE {string.Join(' ', patterns)}"));
+            await wire.ReadAsync(Count / 2);
+            return wire;
+        }
+    }
+
+    [Fact]
+    public void Events_add_only_to_the_lag_of_their_subscribers()
+    {
+        var pushes = new PushMessages();
+        List<bool> closed = [];
+        foreach (bool getsEvents in (bool[])[false, true])
+        {
+            var mailbox = new Mailbox(id: 0, allowedPrefix: "", group: default!, () => closed.Add(getsEvents))
+            {
+                GetsEvents = getsEvents,
+            };
+            pushes.Add(mailbox);
+            mailbox.TryAdd(pushes.Create([], isTailCounted: false));
+        }
+
+        pushes.Create(new byte[PushMessages.MaxLagBytes], isTailCounted: false, isEvent: true);
+        Assert.Equal([true], closed);
+
+        pushes.Create(new byte[PushMessages.MaxLagBytes], isTailCounted: false);
+        Assert.Equal([true, false], closed);
     }
 
     [Fact]

@@ -272,6 +272,7 @@ public sealed class KeySpace
         bool hasRoom = Events.Count < MaxEvents;
         if (channels != KeyEventMask.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
         {
+            StateOf(key); // if a command replaces an expired key without reading it, "expired" must come first
             Events.Add(
                 new Message(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(name), Event: channels | eventClass)
             );

@@ -381,12 +381,16 @@ internal sealed partial class KeyTracker(
             bool isSent;
             if (client.Target is { } target)
             {
-                direct ??= pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, "invalidate");
+                direct ??= pushes.Create(EncodeKeys(keys, protocol: 3), isTailCounted: false, words: "invalidate");
                 isSent = target.TryAdd(direct);
             }
             else
             {
-                redirected ??= pushes.Create(EncodeKeys(keys, protocol: 2), isTailCounted: false, "message", Channel);
+                redirected ??= pushes.Create(
+                    EncodeKeys(keys, protocol: 2),
+                    isTailCounted: false,
+                    words: ["message", Channel]
+                );
                 isSent = messages.TrySend(Channel, client.RedirectSessionId, redirected);
             }
 

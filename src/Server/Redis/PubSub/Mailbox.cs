@@ -13,7 +13,8 @@ namespace Diststore.Server.Redis.PubSub;
 /// The total size of all pushes that this process has created, including this one, in bytes. The difference to the
 /// position of the newest push tells how far a client lags behind.
 /// </param>
-internal sealed record Push(byte[] Header, byte[] Tail, long Position);
+/// <param name="EventBytes">The part of the position that keyspace events have caused.</param>
+internal sealed record Push(byte[] Header, byte[] Tail, long Position, long EventBytes);
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
 /// <param name="id">The id of the connection's session.</param>
@@ -34,19 +35,27 @@ internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, A
 
     public ClientGroup Group => group;
 
-    public bool IsEmpty => OldestPosition == long.MaxValue;
+    /// <summary>Whether the client has ever subscribed to keyspace events.</summary>
+    public bool GetsEvents { get; set; }
 
-    /// <summary>The position of the oldest push; <see cref="long.MaxValue"/> if the mailbox is empty.</summary>
-    public long OldestPosition
+    public bool IsEmpty => Oldest is null;
+
+    private Push? Oldest
     {
         get
         {
             lock (_pushes)
             {
-                return _pushes.TryPeek(out Push? push) ? push.Position : long.MaxValue;
+                return _pushes.TryPeek(out Push? push) ? push : null;
             }
         }
     }
+
+    /// <summary>Returns the client's lag in bytes. Keyspace events count only for their subscribers.</summary>
+    public long LagBehind(Push newest) =>
+        Oldest is { } oldest
+            ? newest.Position - oldest.Position - (GetsEvents ? 0 : newest.EventBytes - oldest.EventBytes)
+            : 0;
 
     /// <summary>Adds a push. Returns false if the mailbox is closed.</summary>
     public bool TryAdd(Push push)

@@ -91,6 +91,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 // The broker session may have ended during the wait. Subscribers of an ended one would get no messages.
                 if (isOpen && brokerSession == _brokerSession)
                 {
+                    mailbox.GetsEvents |= wantsEvents;
                     return Subscribe(mailbox, names, kind, confirm);
                 }
             }
@@ -175,7 +176,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         Deliver(
             new Message(Encoding.Latin1.GetBytes(channel), Encoding.UTF8.GetBytes(text)),
             isReceiver,
-            isFromSentinel: true
+            [.. SubscribedNames(SubscriptionKind.Pattern).Where(Channels.IsSentinelEvent)]
         );
 
     private static bool NeedBrokerSession(IEnumerable<string> names) => !names.All(Channels.IsSentinelEvent);
@@ -281,15 +282,11 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             while (reply.Outcome == MessageOutcome.Done)
             {
                 opened.TrySetResult(poll.Id);
-                _matchingSince = cluster.Time.GetTimestamp();
                 if (reply.Messages is { } messages)
                 {
-                    int[] receivers = Array.ConvertAll(messages, message =>
-                        message.Event == KeyEventMask.None ? Deliver(message) : DeliverKeyEvent(message)
-                    );
                     // The higher Number confirms this reply to the primary. The next poll also reports how many
                     // receivers each message had.
-                    poll = poll with { Number = poll.Number + 1, Receivers = receivers };
+                    poll = poll with { Number = poll.Number + 1, Receivers = DeliverAll(messages) };
                 }
 
                 bool isStopping = cluster.Stopping.IsCancellationRequested;
@@ -390,27 +387,65 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         _matchingSince = cluster.Time.GetTimestamp();
     }
 
-    // Returns the number of receivers. If events were lost, disconnects their subscribers instead.
-    private int DeliverKeyEvent(Message keyEvent)
+    // Returns the number of receivers of each message. Keyspace events have their own MaxMatchingTime, so a flood of
+    // them disconnects only their subscribers.
+    private int[] DeliverAll(Message[] messages)
     {
-        if (keyEvent.Payload is not null)
+        int[] receivers = new int[messages.Length];
+        string[]? eventPatterns = null;
+        TimeSpan eventTime = TimeSpan.Zero;
+        bool areEventsLost = false;
+        _matchingSince = cluster.Time.GetTimestamp();
+        foreach ((int index, Message message) in messages.Index())
         {
-            return KeyEvents.MessagesOf(keyEvent).Sum(message => Deliver(message, MayGetEvents));
+            if (message.Event == KeyEventMask.None)
+            {
+                receivers[index] = Deliver(message);
+                continue;
+            }
+
+            long began = cluster.Time.GetTimestamp();
+            eventPatterns ??=
+            [
+                .. SubscribedNames(SubscriptionKind.Pattern)
+                    .Where(static name => KeyEvents.MayMatch(name, isPattern: true)),
+            ];
+            areEventsLost |=
+                message.Payload is null || (eventPatterns.Length > MaxHarmlessPatterns && eventTime > MaxMatchingTime);
+            if (!areEventsLost)
+            {
+                receivers[index] = KeyEvents
+                    .MessagesOf(message)
+                    .Sum(each => Deliver(each, MayGetEvents, eventPatterns));
+            }
+
+            eventTime += cluster.Time.GetElapsedTime(began);
+            _matchingSince += cluster.Time.GetTimestamp() - began;
         }
 
+        if (areEventsLost)
+        {
+            DisconnectEventSubscribers();
+        }
+
+        return receivers;
+    }
+
+    private void DisconnectEventSubscribers()
+    {
         Mailbox[] subscribers;
         lock (_lock)
         {
             subscribers = [.. EventSubscribers()];
         }
 
-        Disconnect(subscribers, "the primary had too many keyspace events");
-        return 0;
+        Disconnect(subscribers, "there were too many keyspace events");
     }
 
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
     // payload comes from CountSubscribersAsync in any process, and only counts the subscribers of the channel.
-    private int Deliver(Message message, Func<Mailbox, bool>? isReceiver = null, bool isFromSentinel = false)
+    // Given patterns replace those of all subscribers, and their time is not limited here.
+    private int Deliver(Message message, Func<Mailbox, bool>? isReceiver = null, string[]? patterns = null)
     {
         string channel = Encoding.Latin1.GetString(message.Channel);
         int receivers = 0;
@@ -434,15 +469,11 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 return receivers; // patterns match no shard channels
             }
 
-            foreach (string pattern in _patterns.Names.ToArray())
+            foreach (string pattern in patterns ?? [.. _patterns.Names])
             {
-                if (!isFromSentinel)
+                if (patterns is null)
                 {
                     LimitMatchingTime();
-                }
-                else if (!Channels.IsSentinelEvent(pattern))
-                {
-                    continue;
                 }
 
                 IReadOnlyCollection<Mailbox> patternSubscribers = _patterns.Of(pattern);
@@ -459,7 +490,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         {
             bool isPayloadCounted = encodedPayload is not null; // only the first push counts the payload's memory
             encodedPayload ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
-            Push push = pushes.Create(encodedPayload, isTailCounted: isPayloadCounted, words);
+            Push push = pushes.Create(encodedPayload, isPayloadCounted, message.Event != KeyEventMask.None, words);
             foreach (Mailbox mailbox in mailboxes)
             {
                 if (isReceiver?.Invoke(mailbox) != false && mailbox.TryAdd(push))

@@ -5,7 +5,8 @@ namespace Diststore.Server.Redis.PubSub;
 
 /// <summary>
 /// Creates the pushes of a process, and limits their memory. Mailboxes share the pushes, so all mailboxes together hold
-/// at most <see cref="MaxLagBytes"/>. A client whose lag exceeds that limit is disconnected. Thread-safe.
+/// at most <see cref="MaxLagBytes"/>, and as much again of keyspace events. A client whose lag exceeds that limit is
+/// disconnected. Thread-safe.
 /// </summary>
 internal sealed class PushMessages
 {
@@ -23,6 +24,7 @@ internal sealed class PushMessages
 
     private readonly HashSet<Mailbox> _mailboxes = []; // guarded by a lock on itself
     private long _position; // the total size of all pushes ever created, in bytes; interlocked
+    private long _eventBytes; // the part of keyspace events in it; interlocked
 
     public void Add(Mailbox mailbox)
     {
@@ -45,8 +47,9 @@ internal sealed class PushMessages
     /// <param name="isTailCounted">
     /// True if an earlier push shares the tail, so the tail's memory is already counted.
     /// </param>
+    /// <param name="isEvent">True for a keyspace event.</param>
     /// <param name="words">The elements in front of the tail, such as "message" and the channel.</param>
-    public Push Create(byte[] tail, bool isTailCounted, params ReadOnlySpan<string> words)
+    public Push Create(byte[] tail, bool isTailCounted, bool isEvent = false, params ReadOnlySpan<string> words)
     {
         // The header begins with the number of elements, without a type marker in front. The marker differs between
         // RESP2 and RESP3, so RespWriter.Push adds the marker for each receiver.
@@ -60,22 +63,23 @@ internal sealed class PushMessages
 
         long bytes = OverheadBytes + header.Length + (isTailCounted ? 0 : tail.Length);
         long position = Interlocked.Add(ref _position, bytes);
+        var push = new Push(header.Take(), tail, position, Interlocked.Add(ref _eventBytes, isEvent ? bytes : 0));
         long previousPosition = position - bytes;
         bool isCheckDue = position / CheckEveryBytes != previousPosition / CheckEveryBytes;
         if (isCheckDue)
         {
-            CloseLaggingMailboxes(position);
+            CloseLaggingMailboxes(push);
         }
 
-        return new Push(header.Take(), tail, position);
+        return push;
     }
 
-    private void CloseLaggingMailboxes(long position)
+    private void CloseLaggingMailboxes(Push newest)
     {
         Mailbox[] lagging;
         lock (_mailboxes)
         {
-            lagging = [.. _mailboxes.Where(mailbox => mailbox.OldestPosition < position - MaxLagBytes)];
+            lagging = [.. _mailboxes.Where(mailbox => mailbox.LagBehind(newest) > MaxLagBytes)];
         }
 
         foreach (Mailbox mailbox in lagging)
