@@ -5,6 +5,7 @@
 # The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
 # unless BENCH_PEERS names a folder that has them. BENCH_CASES selects some of the parts:
 #   peers    GET and SET, against the peers
+#   costs    thread switches and processor time for each write, on each node
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
 #   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
 #   reads    LRANGE and ZSCORE on collections of KEYS elements, alone and beside 50 writers
@@ -60,7 +61,7 @@ replace_nodes() { # OPTION...
   rm -r "$work/data"
   start_nodes "$@"
 }
-selected() { [[ " ${BENCH_CASES:-peers queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+selected() { [[ " ${BENCH_CASES:-peers costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
 if selected jobs || selected backlog || selected wakeups || selected blocked; then
   need_node_packages workers.js
 fi
@@ -116,6 +117,42 @@ compare_peers() {
   done
   stop_valkeys
   stop kvrocks
+}
+
+# --- What a write costs each node. Times are noisy, but the switches of threads repeat.
+# switches_of PID: prints how often the threads of a process have left a core. A thread that ends takes its count along.
+switches_of() { { cat "/proc/$1"/task/*/status 2>/dev/null || true; } | awk '/ctxt_switches/ { all += $2 } END { print all }'; }
+
+# costs_of TEXT SERVER COMMAND CONNECTIONS PIPELINE: prints a row.
+costs_of() {
+  local role commands row="| $1 |" roles=(primary secondary other)
+  local -A pid switches ticks
+  for role in "${roles[@]}"; do pid[$role]=${pid_of[silo-$(sed -E 's/.*\.([0-9]+):.*/\1/' <<<"${address[$role]}")]}; done
+  seconds=$((rounds * seconds)) rate "${@:2}" >/dev/null # warms up
+  rm -f "$work"/*.switches "$work"/*.times
+  for ((round = 1; round <= rounds; round++)); do
+    for role in "${roles[@]}"; do switches[$role]=$(switches_of "${pid[$role]}") ticks[$role]=$(ticks_of "${pid[$role]}"); done
+    commands=$(($(rate "${@:2}") * seconds))
+    for role in "${roles[@]}"; do
+      awk -v all=$(($(switches_of "${pid[$role]}") - switches[$role])) -v n=$commands \
+        'BEGIN { printf "%.1f\n", all / n }' >>"$work/$role.switches"
+      echo $((($(ticks_of "${pid[$role]}") - ticks[$role]) * 1000000 / $(getconf CLK_TCK) / commands)) >>"$work/$role.times"
+    done
+  done
+  for role in "${roles[@]}"; do row+=" $(median "$work/$role.switches"); $(median "$work/$role.times") µs |"; done
+  echo "$row"
+}
+
+# A GET at the third node is one grain call to the primary and little else. So it shows the least that a call costs.
+measure_costs() {
+  rate primary fill 50 64 1000 >/dev/null
+  echo
+  echo "| switches and processor time for each command | primary | secondary | third node |"
+  echo "| --- | --- | --- | --- |"
+  costs_of 'a lone `GET` at the third node' other get 1 1 1000
+  costs_of 'a lone `SET`' primary set 1 1
+  costs_of '`SET`, 50 connections' primary set 50 1
+  costs_of '`SET`, pipelines of 16' primary set 50 16
 }
 
 # --- Writes of 50 connections to one key, as "TEXT|NODE|TARGET|COMMAND". The target is a ratio to the first row.
@@ -310,6 +347,7 @@ measure_blocked() {
 echo
 echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
 if selected peers; then compare_peers; fi
+if selected costs; then measure_costs; fi
 if selected queues; then compare_queues; fi
 if selected sizes || selected reads; then fill_collections; fi
 if selected sizes; then compare_sizes; fi
