@@ -97,17 +97,21 @@ internal static class RocksDbOptions
             Native.rocksdb_options_set_memtable_whole_key_filtering(handle, 1);
         }
 
-        // A scan has to step over each deleted row that is not yet compacted. So RocksDB compacts a file early if
-        // deletions are half of the file's rows, or half of any DeletionWindowRows consecutive rows.
-        Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
-            handle,
-            windowRows: DeletionWindowRows,
-            deletions: DeletionWindowRows / 2,
-            ratio: 0.5
-        );
         if (family == ColumnFamily.Changes)
         {
+            // Each overwrite deletes a row here. Compacting because of deletions would rewrite the index all the time.
             Native.rocksdb_options_set_level0_file_num_compaction_trigger(handle, ChangeFilesPerCompaction);
+        }
+        else
+        {
+            // A scan has to step over each deleted row that is not yet compacted. So RocksDB compacts a file early if
+            // deletions are half of the file's rows, or half of any DeletionWindowRows consecutive rows.
+            Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
+                handle,
+                windowRows: DeletionWindowRows,
+                deletions: DeletionWindowRows / 2,
+                ratio: 0.5
+            );
         }
 
         // Compression does not pay for pending batches, which are deleted soon, or for the change index, which has only
