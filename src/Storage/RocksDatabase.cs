@@ -276,7 +276,7 @@ internal sealed class RocksDatabase : IDisposable
         long generation = _rowCache.Generation;
         if (isCached && _rowCache.TryGet(key, stackalloc byte[RowCache.MaxRecordBytes], out ReadOnlySpan<byte> cached))
         {
-            result = Parse(key, cached, read);
+            result = cached.IsEmpty ? default : Parse(key, cached, read);
             return true;
         }
 
@@ -311,6 +311,11 @@ internal sealed class RocksDatabase : IDisposable
 
         if (pinned == 0)
         {
+            if (isCached)
+            {
+                _rowCache.Offer(key, row: [], generation); // the write of a new key looks it up again
+            }
+
             return true;
         }
 

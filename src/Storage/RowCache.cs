@@ -6,7 +6,7 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// The entry rows that were last read or written. A look-up in RocksDB takes several times as long, even if its blocks
-/// are in memory. Thread-safe; a look-up takes no lock.
+/// are in memory. An empty row says that the key is absent. Thread-safe; a look-up takes no lock.
 /// </summary>
 /// <remarks>
 /// The rows are appended to a ring, and the newest row overwrites the oldest ones, as in MICA (Lim et al., NSDI 2014).
@@ -93,7 +93,7 @@ internal sealed unsafe class RowCache : IDisposable
         }
     }
 
-    /// <summary>Prepares the change of a key. An empty row stands for a deletion. Readers do not see it yet.</summary>
+    /// <summary>Prepares the change of a key. Readers do not see it yet.</summary>
     public Change Prepare(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         lock (_lock)
@@ -166,11 +166,11 @@ internal sealed unsafe class RowCache : IDisposable
         return oldest;
     }
 
-    // Returns the position of the new record; null if the row is empty or too long.
+    // Returns the position of the new record; null if the row is too long.
     private long? Append(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         int bytes = LengthsBytes + key.Length + row.Length;
-        if (row.IsEmpty || bytes > MaxRecordBytes)
+        if (bytes > MaxRecordBytes)
         {
             return null;
         }

@@ -54,7 +54,7 @@ public sealed class RowCacheTests : IDisposable
         _cache.Offer(Key(1), [1], before);
         _cache.Offer(Key(1), [1], during);
 
-        Assert.Null(Find(1));
+        Assert.Equal([], Find(1)!); // the cache knows that the key is absent
     }
 
     [Fact]
