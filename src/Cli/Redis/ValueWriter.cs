@@ -3,16 +3,27 @@ namespace Diststore.Cli.Redis;
 /// <summary>Replaces one key of the target. Joins elements into commands, and pipelines the commands.</summary>
 internal sealed class ValueWriter(RedisServer target, KeyHeader key)
 {
-    // A node limits the work of one command, and each element of a hash or set can change another page.
-    private const int MaxElementsPerCommand = 250;
-    private const int MaxCommandBytes = 256 * 1024;
+    // Each element of a hash or set can change another page, and a node writes each changed page once for a command. So
+    // few long commands write least. But a command may write only 16 MiB, which is certain only while the whole
+    // collection is smaller.
+    private const int ElementsPerLongCommand = 10_000;
+    private const int ElementsPerShortCommand = 250;
+    private const int MaxStoredBytesForLongCommands = 12 << 20;
+    private const int StoredOverheadBytes = 32; // of an element
+
+    private const int MaxElementsInFlight = 50_000;
     private const int MaxCommandsInFlight = 200;
 
     private readonly List<Task> _inFlight = [];
     private readonly List<ValuePart> _elements = []; // not yet sent
     private long _elementBytes;
     private long _bytesInFlight;
+    private int _elementsInFlight;
+    private long _storedBytes; // an estimate; a sorted set stores each element twice
     private bool _hasBegun;
+
+    private int ElementsPerCommand =>
+        _storedBytes <= MaxStoredBytesForLongCommands ? ElementsPerLongCommand : ElementsPerShortCommand;
 
     /// <summary>Writes the next part, at the latest in <see cref="CompleteAsync"/>.</summary>
     public async ValueTask WriteAsync(ValuePart part)
@@ -25,7 +36,7 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
         }
 
         Begin();
-        if (_elements.Count == MaxElementsPerCommand || _elementBytes + part.SizeBytes > MaxCommandBytes)
+        if (_elements.Count >= ElementsPerCommand || _elementBytes + part.SizeBytes > PieceReader.PieceBytes)
         {
             SendElements();
         }
@@ -34,13 +45,18 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
         {
             _elements.Add(part);
             _elementBytes += part.SizeBytes;
+            _storedBytes += (2 * part.SizeBytes) + StoredOverheadBytes;
         }
         else
         {
             Send(part);
         }
 
-        if (_inFlight.Count >= MaxCommandsInFlight || _bytesInFlight >= PieceReader.PieceBytes)
+        if (
+            _inFlight.Count >= MaxCommandsInFlight
+            || _elementsInFlight >= MaxElementsInFlight
+            || _bytesInFlight >= PieceReader.PieceBytes
+        )
         {
             await WaitAsync();
         }
@@ -83,6 +99,7 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
         if (_elements.Count > 0)
         {
             Send(new ValuePart(_elements[0].Command, [.. _elements.SelectMany(static element => element.Arguments)]));
+            _elementsInFlight += _elements.Count;
             _elements.Clear();
             _elementBytes = 0;
         }
@@ -101,6 +118,7 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     {
         await Task.WhenAll(_inFlight);
         _inFlight.Clear();
+        _elementsInFlight = 0;
         _bytesInFlight = 0;
     }
 }

@@ -158,6 +158,26 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
+    public async Task A_collection_moves_in_long_commands_until_it_is_large()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        string large = new('x', 3 * MiB);
+        await SendAsync(
+            redis.Port,
+            $"SADD set {Numbers(12_000)}",
+            $"RPUSH list {large}",
+            $"RPUSH list {large} {Numbers(1000)}"
+        );
+
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "2\t0\t0\n");
+
+        string counts = (await SendAsync(node.RedisPort, "INFO commandstats"))[0];
+        Assert.Contains("cmdstat_sadd:calls=2,", counts, StringComparison.Ordinal);
+        Assert.Contains("cmdstat_rpush:calls=6,", counts, StringComparison.Ordinal);
+    }
+
+    [SkippableFact]
     public async Task Keys_that_a_node_cannot_take_are_reported_and_skipped_only_with_force()
     {
         using RealRedis redis = await RealRedis.StartAsync("--databases", "17");
