@@ -209,7 +209,13 @@ internal sealed class WriteLoop(
         }
 
         _inFlight = null;
-        Entry? eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);
+
+        // A primary that becomes ready only after a wait counts its data as fresh only from its next poll.
+        if (!context.Store.TryRead(SystemKeys.EventFlags, out Entry? eventFlags))
+        {
+            eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);
+        }
+
         EventFlags = eventFlags is null ? KeyEventMask.None : (KeyEventMask)SystemKeys.ReadSequence(eventFlags);
         primary.SetReady();
         await MakeRoomAsync();
