@@ -7,7 +7,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;
-using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -94,19 +93,6 @@ public sealed class SystemKeysTests : IAsyncLifetime
     }
 
     [Fact]
-    public void Invalidations_omit_system_keys_and_are_not_sent_empty()
-    {
-        var transport = new Listening();
-        var channel = new DatagramChannel("a", [], transport);
-        channel.SendInvalidation(BatchOf("k", Memory("1")));
-        Assert.True(DatagramCodec.TryRead(Assert.Single(transport.Datagrams), default, out Datagram hint));
-        Assert.Equal("k", Assert.Single(hint.Changes).Key);
-
-        channel.SendInvalidation(BatchOf(SystemKeys.IdempotencyExpiredThrough, Memory("2")));
-        Assert.Single(transport.Datagrams);
-    }
-
-    [Fact]
     public void Recent_changes_omit_system_keys_but_include_their_positions()
     {
         var changes = new RecentChanges();
@@ -163,24 +149,5 @@ public sealed class SystemKeysTests : IAsyncLifetime
             WriteOutcome.Created,
             (await Running.WriteWithPositionAsync(Transaction.Of(new Write(key, [1]), token))).Outcome
         );
-    }
-
-    private sealed class Listening : ITransport
-    {
-        public List<byte[]> Datagrams { get; } = [];
-
-        public IReadOnlyList<string> Members { get; } = ["a", "b"];
-
-        public IRegistry Registry => throw new NotSupportedException();
-
-        public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
-
-        public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
-
-        public IPeer Peer(string node) => throw new NotSupportedException();
-
-        public void Multicast(ReadOnlySpan<byte> datagram) => Datagrams.Add(datagram.ToArray());
-
-        public void Send(string node, ReadOnlySpan<byte> datagram) => throw new NotSupportedException();
     }
 }

@@ -108,11 +108,12 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         };
         _activeRequests = new ActiveRequests(_context);
         var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
+        var invalidations = new InvalidationSender(_context, channel);
         var cache = new LocalCache(settings.LocalCacheMaxBytes, NodeSettings.LocalCacheTimeToLive, time);
 
         // Some parts need a part that is created later. They get a callback, which runs only after this constructor.
         _localOnlyEntries = new LocalOnlyEntries(_context) { RequestPoll = PollSoon };
-        _roleManager = new RoleManager(_context, cache, _localOnlyEntries, channel.SendInvalidation)
+        _roleManager = new RoleManager(_context, cache, _localOnlyEntries, invalidations.OnApplied)
         {
             OnViewEntered = OnViewEntered,
             OnDataChanged = OnDataChanged,

@@ -1,4 +1,3 @@
-using Diststore.Core.Caching;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Nodes.Discovery;
@@ -39,33 +38,20 @@ internal sealed class DatagramChannel(
         transport.Send(node, datagram[..length]);
     }
 
-    /// <summary>
-    /// Sends the changed keys of a batch to all nodes, in as many datagrams as necessary. Sends none for a batch with
-    /// so many changes that the next poll drops all cached entries.
-    /// </summary>
-    public void SendInvalidation(Batch batch)
+    /// <summary>Sends as many of the first changes to all nodes as fit into one datagram. Returns their number.</summary>
+    public int SendInvalidation(ReadOnlySpan<ChangedKey> changes)
     {
-        if (transport.Members.Count < 2)
-        {
-            return;
-        }
-
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        ChangedKey[] changes = [.. batch.Changes];
-        ReadOnlySpan<ChangedKey> rest = changes.Length > RecentChanges.MaxChanges ? [] : changes;
-        while (!rest.IsEmpty)
-        {
-            int length = DatagramCodec.WriteInvalidation(
-                datagram,
-                _clusterKeys[0].Span,
-                _ownSenderId,
-                requestId: 0,
-                rest,
-                out int writtenChanges
-            );
-            transport.Multicast(datagram[..length]);
-            rest = rest[writtenChanges..];
-        }
+        int length = DatagramCodec.WriteInvalidation(
+            datagram,
+            _clusterKeys[0].Span,
+            _ownSenderId,
+            requestId: 0,
+            changes,
+            out int writtenChanges
+        );
+        transport.Multicast(datagram[..length]);
+        return writtenChanges;
     }
 
     /// <summary>

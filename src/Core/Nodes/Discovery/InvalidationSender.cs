@@ -1,0 +1,47 @@
+using System.Runtime.InteropServices;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Discovery;
+
+/// <summary>
+/// Sends the keys that the primary has changed to all nodes, so that they need not wait for their next poll. Each
+/// datagram wakes every node, so a pause follows it. Node scheduler only.
+/// </summary>
+internal sealed class InvalidationSender(NodeContext context, DatagramChannel channel)
+{
+    /// <summary>The most changes that wait for a datagram. Nodes learn of further ones by their polls.</summary>
+    public const int MaxUnsentChanges = 256;
+
+    /// <summary>The least time between two datagrams.</summary>
+    public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(5);
+
+    private readonly List<ChangedKey> _unsent = [];
+    private Task _sending = Task.CompletedTask;
+
+    /// <summary>Sends the changes of an applied batch: at once, or after the pause.</summary>
+    public void OnApplied(Batch batch)
+    {
+        if (context.Transport.Members.Count < 2)
+        {
+            return;
+        }
+
+        _unsent.AddRange(batch.Changes.Take(MaxUnsentChanges - _unsent.Count));
+        if (_sending.IsCompleted)
+        {
+            _sending = SendAsync();
+            context.RunInBackground(_sending);
+        }
+    }
+
+    private async Task SendAsync()
+    {
+        while (_unsent.Count > 0)
+        {
+            int sent = channel.SendInvalidation(CollectionsMarshal.AsSpan(_unsent));
+            _unsent.RemoveRange(0, sent);
+            await context.Delay(Pause);
+        }
+    }
+}
