@@ -55,6 +55,6 @@ etcd=$(awk -v t=$(($(ticks_of "${pid_of[etcd-1]}" "${pid_of[etcd-2]}" "${pid_of[
 echo
 echo "| | seen | target | |"
 echo "| --- | --- | --- | --- |"
-echo "| all nodes together, of one core | $share % | at most 8 % | $(met "$share" '<=' 8) |"
+echo "| all nodes together, of one core | $share % | at most 6 % | $(met "$share" '<=' 6) |"
 echo "| three members of etcd, of one core | $etcd % | | |"
 echo "| written on nodes that are no masters | $others bytes | at most 0 | $(met $others '<=' 0) |"
