@@ -61,6 +61,11 @@ internal sealed class ImportCommand : ClusterCommand
         Description = "With --to: begin although the target cannot take everything. Skips the reported keys.",
     };
 
+    private readonly Option<bool> _follow = new("--follow")
+    {
+        Description = "With --to: copy while programs write to the source, until you confirm that they have stopped.",
+    };
+
     public ImportCommand(SharedOptions shared)
         : base(
             "import",
@@ -71,7 +76,18 @@ internal sealed class ImportCommand : ClusterCommand
             "diststore import redis://10.0.0.1:6379 --to redis://10.0.0.11:6379 --to-password-file token"
         )
     {
-        AddParameters(_file, _dryRun, _connections, _to, _fromPasswordFile, _toPasswordFile, _match, _replace, _force);
+        AddParameters(
+            _file,
+            _dryRun,
+            _connections,
+            _to,
+            _fromPasswordFile,
+            _toPasswordFile,
+            _match,
+            _replace,
+            _force,
+            _follow
+        );
     }
 
     /// <inheritdoc/>
@@ -87,7 +103,7 @@ internal sealed class ImportCommand : ClusterCommand
             return await ImportRedisAsync(name ?? "", to, parsed, cancellationToken);
         }
 
-        Option[] redisOptions = [_fromPasswordFile, _toPasswordFile, _match, _replace, _force];
+        Option[] redisOptions = [_fromPasswordFile, _toPasswordFile, _match, _replace, _force, _follow];
         bool isForRedis = Array.Exists(redisOptions, option => parsed.GetResult(option) is { Implicit: false });
         if (isForRedis || name?.Contains("://") == true)
         {
@@ -130,11 +146,29 @@ internal sealed class ImportCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
+        bool follows = parsed.GetValue(_follow);
+        if (follows && parsed.GetValue(_match) is not null)
+        {
+            throw new UsageException("--follow cannot be combined with --match");
+        }
+
         RedisAddress sourceAddress = AddressOf(from, "source", parsed.GetValue(_fromPasswordFile));
         RedisAddress targetAddress = AddressOf(to, "target", parsed.GetValue(_toPasswordFile));
         DiststoreClientOptions options = Shared.ClientOptionsOf(parsed);
-        await using var source = await RedisServer.ConnectAsync(sourceAddress, "source", options, cancellationToken);
-        await using var target = await RedisServer.ConnectAsync(targetAddress, "target", options, cancellationToken);
+        await using var source = await RedisServer.ConnectAsync(
+            sourceAddress,
+            "source",
+            options,
+            subscribes: follows,
+            cancellationToken
+        );
+        await using var target = await RedisServer.ConnectAsync(
+            targetAddress,
+            "target",
+            options,
+            subscribes: false,
+            cancellationToken
+        );
         source.Pattern = parsed.GetValue(_match) ?? "*";
         target.Pattern = source.Pattern;
         var run = new RedisImportRun(source, target, Terminal)
@@ -142,14 +176,16 @@ internal sealed class ImportCommand : ClusterCommand
             Replaces = parsed.GetValue(_replace),
             IsForced = parsed.GetValue(_force),
             IsDryRun = parsed.GetValue(_dryRun),
+            Follows = follows,
         };
-        RedisImportOutput counts = await run.RunAsync();
+        RedisImportOutput counts = await run.RunAsync(cancellationToken);
+        string comparison = counts.Different is { } different ? $"{different:N0} different" : "not compared";
 
         string table = run.IsDryRun
             ? $"{counts.Copied:N0} keys to copy, {counts.Skipped:N0} to skip"
-            : $"{counts.Copied:N0} keys copied, {counts.Skipped:N0} skipped, {counts.Different:N0} different";
+            : $"{counts.Copied:N0} keys copied, {counts.Skipped:N0} skipped, {comparison}";
         await PrintAsync(parsed, counts, $"{counts.Copied}\t{counts.Skipped}\t{counts.Different}", table);
-        return counts.Different == 0 ? ExitCode.Success : ExitCode.Negative;
+        return counts.Different > 0 ? ExitCode.Negative : ExitCode.Success;
     }
 
     private static RedisAddress AddressOf(string url, string role, string? passwordFile)

@@ -7,6 +7,9 @@ namespace Diststore.Cli.Redis;
 internal sealed class ErrorReplyException(string message, RedisServerException cause)
     : CommandFailedException(CodeOf(cause), message, cause)
 {
+    /// <summary>True if the key or its group does not exist, or has another type.</summary>
+    public bool IsKeyGone => Is("WRONGTYPE") || Is("NOGROUP") || Is("ERR no such key");
+
     /// <summary>Returns whether the error has this beginning, such as its code.</summary>
     public bool Is(string beginning) => cause.Message.StartsWith(beginning, StringComparison.Ordinal);
 

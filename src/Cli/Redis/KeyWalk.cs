@@ -4,7 +4,10 @@ using StackExchange.Redis;
 
 namespace Diststore.Cli.Redis;
 
-/// <summary>One pass over all keys of a server, with a progress bar. Many keys are visited at once.</summary>
+/// <summary>
+/// One pass over the keys of a server, with a progress bar. Many keys are visited at once. If a server is unavailable,
+/// the visit of a key is repeated.
+/// </summary>
 /// <param name="server">The server.</param>
 /// <param name="terminal">Shows the progress.</param>
 /// <param name="activity">The word before the bar.</param>
@@ -23,20 +26,29 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     private long _keys;
     private long _bytes;
 
+    /// <summary>The keys to visit; null for all.</summary>
+    public KeyName[]? Names { get; init; }
+
+    /// <summary>Limits the pass to the keys of this type.</summary>
+    public string? Type { get; init; }
+
     /// <summary>Visits the name of each key.</summary>
     public Task VisitNamesAsync(Func<KeyName, Task> visit) =>
-        VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(visit(key)))));
+        VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(() => visit(key)))));
 
-    /// <summary>Visits each key that still exists.</summary>
-    public Task VisitAsync(Func<KeyHeader, Task> visit) =>
+    /// <summary>Visits each key that still exists, and passes the others to <paramref name="onMissing"/>.</summary>
+    public Task VisitAsync(Func<KeyHeader, Task> visit, Func<KeyName, Task>? onMissing = null) =>
         VisitPagesAsync(async page =>
         {
-            KeyHeader?[] headers = await Task.WhenAll(page.Select(HeaderWithSizeAsync));
-            List<Task> visits = [];
+            KeyHeader?[] headers = await Task.WhenAll(
+                page.Select(key => server.RepeatAsync(() => HeaderWithSizeAsync(key)))
+            );
+            IEnumerable<KeyName> missing = onMissing is null ? [] : page.Where((_, i) => headers[i] is null);
+            List<Task> visits = [.. missing.Select(key => CountAsync(() => onMissing!(key)))];
             long bytes = 0;
             foreach (KeyHeader key in headers.OfType<KeyHeader>())
             {
-                visits.Add(CountAsync(visit(key)));
+                visits.Add(CountAsync(() => visit(key)));
                 bytes += WeightOf(key);
                 if (bytes >= MaxBytesAtOnce)
                 {
@@ -74,30 +86,40 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     private async Task VisitPagesAsync(Func<KeyName[], Task> visit)
     {
         SortedDictionary<int, long> counts = await server.CountKeysAsync();
-        _totalKeys = counts.Values.Sum();
-        await foreach (KeyName[] page in server.ScanAsync(counts.Keys))
+        _totalKeys = Names?.Length ?? counts.Values.Sum();
+        IAsyncEnumerable<KeyName[]> pages = Names?.Chunk(RedisServer.KeysPerScan).ToAsyncEnumerable()
+            ?? server.ScanAsync(counts.Keys, Type);
+        await foreach (KeyName[] page in pages)
         {
             await visit(page);
         }
     }
 
-    private async Task CountAsync(Task visit)
+    private async Task CountAsync(Func<Task> visit)
     {
-        await visit;
+        await server.RepeatAsync(visit);
         Advance(keys: 1, bytes: 0);
     }
 
     private async Task<KeyHeader?> HeaderWithSizeAsync(KeyName key)
     {
-        if (await server.HeadAsync(key) is not { } header)
+        if (await server.CheckNameAsync(key) is not null || await server.HeadAsync(key) is not { } header)
         {
             return null;
         }
 
-        RedisResult size =
-            header.Type == "string"
-                ? await server.CallAsync(key.Database, "STRLEN", key.Bytes)
-                : await server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
-        return header with { SizeBytes = (long?)size ?? 0 };
+        try
+        {
+            RedisResult size =
+                header.Type == "string"
+                    ? await server.CallAsync(key.Database, "STRLEN", key.Bytes)
+                    : await server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
+            return header with { SizeBytes = (long?)size ?? 0 };
+        }
+        catch (ErrorReplyException error) when (error.Code == ExitCode.Refused)
+        {
+            // Hosted servers refuse MEMORY. The size is only a hint, so the key counts as large.
+            return header with { SizeBytes = PieceReader.PieceBytes + 1 };
+        }
     }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Diststore.Cli.Invocation;
 
 namespace Diststore.Cli.Redis;
@@ -12,18 +13,26 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     // Without PEXPIRETIME, an expiry time is the sum of two replies.
     private const int InexactExpiryMilliseconds = 1000;
 
+    private const int CollectionOverheadBytes = 16;
+    private const int StreamAttempts = 5;
+
     private readonly bool _hasStreamCounters = source.Version.Major >= 7 && target.Version.Major >= 7;
 
-    /// <summary>Reads all of the source. Returns the number and size of the keys that can be copied.</summary>
+    /// <summary>True if a copy has met a key that the target cannot take.</summary>
+    public bool HasSkipped { get; private set; }
+
+    /// <summary>Reads all of the source, and describes the keys that can be copied.</summary>
     /// <param name="unsupported">Receives the other keys.</param>
-    public async Task<(long Keys, long Bytes)> SurveyAsync(KeyFindings unsupported)
+    public async Task<Survey> SurveyAsync(KeyFindings unsupported)
     {
+        var clock = Stopwatch.StartNew();
         long keys = 0;
+        long parts = 0;
         long bytes = 0;
         using var walk = new KeyWalk(source, terminal, "checking");
         await walk.VisitAsync(async key =>
         {
-            long size = key.Name.Bytes.Length;
+            long size = key.Name.Bytes.Length + (key.Type == "string" ? 0 : CollectionOverheadBytes);
             string? reason = await target.CheckNameAsync(key.Name) ?? await ReadSourceAsync(walk, key, Measure);
             if (reason is not null)
             {
@@ -36,11 +45,12 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
 
             ValueTask Measure(ValuePart part)
             {
-                size += part.SizeBytes;
+                size += part.StoredBytes;
+                Interlocked.Increment(ref parts);
                 return ValueTask.CompletedTask;
             }
         });
-        return (keys, bytes);
+        return new Survey(keys, parts, bytes, clock.Elapsed.TotalSeconds);
     }
 
     /// <summary>
@@ -62,8 +72,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     }
 
     /// <summary>Deletes the keys that only the target has.</summary>
-    public Task DeleteOthersAsync() =>
-        VisitOthersAsync("deleting", key => target.CallAsync(key.Database, "UNLINK", key.Bytes));
+    public Task DeleteOthersAsync() => VisitOthersAsync("deleting", DeleteAsync);
 
     /// <summary>Copies all keys that the target can take, and returns their number.</summary>
     public async Task<long> CopyAsync()
@@ -72,22 +81,35 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         using var walk = new KeyWalk(source, terminal, "copying");
         await walk.VisitAsync(async key =>
         {
-            if (await target.CheckNameAsync(key.Name) is not null)
+            if (await TryCopyAsync(walk, key))
             {
-                return;
+                Interlocked.Increment(ref keys);
             }
-
-            var writer = new ValueWriter(target, key);
-            if (await ReadSourceAsync(walk, key, writer.WriteAsync) is not null)
-            {
-                await writer.DiscardAsync();
-                return;
-            }
-
-            await writer.CompleteAsync();
-            Interlocked.Increment(ref keys);
         });
         return keys;
+    }
+
+    /// <summary>Copies or deletes the keys with these names, in each database that either side uses.</summary>
+    public async Task CopyNamesAsync(byte[][] names)
+    {
+        IEnumerable<int> databases = (await source.CountKeysAsync()).Keys.Union((await target.CountKeysAsync()).Keys);
+        KeyName[] keys = [.. databases.SelectMany(database => names.Select(name => new KeyName(database, name)))];
+        using var walk = new KeyWalk(source, terminal, "following") { Names = keys };
+        await walk.VisitAsync(key => TryCopyAsync(walk, key), DeleteAsync);
+    }
+
+    /// <summary>Copies the streams that have consumer groups on either side.</summary>
+    public async Task CopyGroupsAsync()
+    {
+        using var walk = new KeyWalk(source, terminal, "copying streams") { Type = "stream" };
+        await walk.VisitAsync(async key =>
+        {
+            bool isCopied = await target.CheckNameAsync(key.Name) is null;
+            if (isCopied && (await source.HasGroupsAsync(key.Name) || await target.HasGroupsAsync(key.Name)))
+            {
+                await TryCopyAsync(walk, key);
+            }
+        });
     }
 
     /// <summary>Compares each key of the source with the target.</summary>
@@ -119,6 +141,54 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
                 different.Add("the source lacks the key", key);
             }
         });
+
+    private async Task DeleteAsync(KeyName key)
+    {
+        if (await target.CheckNameAsync(key) is null)
+        {
+            await target.CallAsync(key.Database, "UNLINK", key.Bytes);
+        }
+    }
+
+    // Returns false if the target cannot take the key.
+    private async Task<bool> TryCopyAsync(KeyWalk walk, KeyHeader key)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                if (await TryCopyOnceAsync(walk, key))
+                {
+                    return true;
+                }
+
+                HasSkipped = true;
+                return false;
+            }
+            catch (ErrorReplyException error) when (key.Type == "stream" && error.Is("ERR") && attempt < StreamAttempts)
+            {
+                // If a stream is replaced between two reads, its parts do not fit together.
+            }
+        }
+    }
+
+    private async Task<bool> TryCopyOnceAsync(KeyWalk walk, KeyHeader key)
+    {
+        if (await target.CheckNameAsync(key.Name) is not null)
+        {
+            return false;
+        }
+
+        var writer = new ValueWriter(target, key);
+        if (await ReadSourceAsync(walk, key, writer.WriteAsync) is not null)
+        {
+            await writer.DiscardAsync();
+            return false;
+        }
+
+        await writer.CompleteAsync();
+        return true;
+    }
 
     private async Task VisitOthersAsync(string activity, Func<KeyName, Task> visit)
     {

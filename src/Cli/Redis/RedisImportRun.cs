@@ -21,16 +21,21 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
     /// <summary>True to stop before the first write.</summary>
     public bool IsDryRun { get; init; }
 
+    /// <summary>True to copy while programs write to the source.</summary>
+    public bool Follows { get; init; }
+
     /// <exception cref="CommandFailedException">The import was refused, or a server failed.</exception>
-    public async Task<RedisImportOutput> RunAsync()
+    public async Task<RedisImportOutput> RunAsync(CancellationToken cancellationToken)
     {
         await CheckServersAsync();
         TargetLimits limits = await TargetLimits.ReadAsync(target);
         var import = new RedisImport(source, target, limits, terminal);
-        RedisImportOutput expected = await CheckAsync(import, limits);
+        var unsupported = new KeyFindings();
+        Survey survey = await import.SurveyAsync(unsupported);
+        Check(survey, unsupported, limits);
         if (IsDryRun)
         {
-            return expected;
+            return new RedisImportOutput(survey.Keys, unsupported.Count, Different: 0);
         }
 
         if (await import.SharesDataAsync())
@@ -40,8 +45,24 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
 
         try
         {
-            await import.DeleteOthersAsync();
-            long copied = await import.CopyAsync();
+            long copied;
+            if (Follows)
+            {
+                bool compares = await new RedisFollower(source, import, terminal).RunAsync(survey, cancellationToken);
+                copied = (await target.CountKeysAsync()).Values.Sum();
+
+                // Only the comparison names a key that the target can no longer take.
+                if (!compares && (IsForced || !import.HasSkipped))
+                {
+                    return new RedisImportOutput(copied, unsupported.Count, Different: null);
+                }
+            }
+            else
+            {
+                await import.DeleteOthersAsync();
+                copied = await import.CopyAsync();
+            }
+
             terminal.Report($"copied {copied:N0} keys; comparing both sides");
             return await CompareAsync(import, copied);
         }
@@ -93,14 +114,15 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         }
     }
 
-    private async Task<RedisImportOutput> CheckAsync(RedisImport import, TargetLimits limits)
+    private void Check(Survey survey, KeyFindings unsupported, TargetLimits limits)
     {
-        var unsupported = new KeyFindings();
-        (long keys, long bytes) = await import.SurveyAsync(unsupported);
-        terminal.Report($"{source.Name} has {keys:N0} keys with {Bytes.Text(bytes)} to copy");
+        terminal.Report(
+            $"{source.Name} has {survey.Keys:N0} keys with about {Bytes.Text(survey.StoredBytes)} to store; "
+                + $"copying and comparing takes roughly {Math.Ceiling(survey.CopySeconds + survey.CompareSeconds):N0} s"
+        );
         unsupported.Report(terminal, "cannot be copied");
         bool isComplete = unsupported.Count == 0;
-        if (limits.CheckRoom(bytes) is { } lack)
+        if (limits.CheckRoom(survey.StoredBytes) is { } lack)
         {
             terminal.Report(lack);
             isComplete = false;
@@ -116,8 +138,6 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         {
             throw Refusal("the target cannot take everything; --force copies the rest");
         }
-
-        return new RedisImportOutput(keys, unsupported.Count, Different: 0);
     }
 
     private async Task<RedisImportOutput> CompareAsync(RedisImport import, long copied)

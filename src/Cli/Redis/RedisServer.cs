@@ -15,13 +15,12 @@ namespace Diststore.Cli.Redis;
 internal sealed class RedisServer : IAsyncDisposable
 {
     private const int DefaultDatabaseCount = 16;
-    private const int KeysPerScan = 1000;
+    public const int KeysPerScan = 1000;
 
     // A node takes every key up to this length, even if it has to escape each byte.
     private const int SafeKeyBytes = 300;
 
-    private static readonly TimeSpan MaxLoadingTime = TimeSpan.FromMinutes(1);
-    private static readonly TimeSpan LoadingCheckPeriod = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     private readonly ConnectionMultiplexer _connection;
     private readonly CancellationToken _cancellationToken;
@@ -36,6 +35,9 @@ internal sealed class RedisServer : IAsyncDisposable
 
     /// <summary>The role and the address, for messages.</summary>
     public string Name { get; }
+
+    /// <summary>The connections, for a <see cref="ChangedNames"/>.</summary>
+    public ConnectionMultiplexer Connection => _connection;
 
     public bool IsDiststore => Info("server_name") == "diststore";
 
@@ -56,11 +58,13 @@ internal sealed class RedisServer : IAsyncDisposable
     /// <param name="address">The server.</param>
     /// <param name="role">"source" or "target".</param>
     /// <param name="options">The timeout of a call, and the files for TLS.</param>
+    /// <param name="subscribes">True to open a second connection, for a subscription.</param>
     /// <param name="cancellationToken">Ends this call and all later ones.</param>
     public static async Task<RedisServer> ConnectAsync(
         RedisAddress address,
         string role,
         DiststoreClientOptions options,
+        bool subscribes,
         CancellationToken cancellationToken
     )
     {
@@ -69,7 +73,7 @@ internal sealed class RedisServer : IAsyncDisposable
         try
         {
             connection = await ConnectionMultiplexer
-                .ConnectAsync(Configure(address, options))
+                .ConnectAsync(Configure(address, options, subscribes))
                 .WaitAsync(cancellationToken);
         }
         catch (RedisConnectionException exception)
@@ -119,6 +123,49 @@ internal sealed class RedisServer : IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Runs a step again while a server is unavailable, for up to <c>--timeout</c> from the first failure.
+    /// </summary>
+    public async Task RepeatAsync(Func<Task> step)
+    {
+        Stopwatch? failing = null;
+        while (true)
+        {
+            try
+            {
+                await step();
+                return;
+            }
+            catch (CommandFailedException failure)
+                when (failure.Code == ExitCode.Unavailable
+                    && (failing?.ElapsedMilliseconds ?? 0) < _connection.TimeoutMilliseconds
+                )
+            {
+                failing ??= Stopwatch.StartNew();
+                await Task.Delay(RetryPause, TimeProvider.System, _cancellationToken);
+            }
+        }
+    }
+
+    /// <inheritdoc cref="RepeatAsync(Func{Task})"/>
+    public async Task<T> RepeatAsync<T>(Func<Task<T>> step)
+    {
+        T result = default!;
+        await RepeatAsync(async () =>
+        {
+            result = await step();
+        });
+        return result;
+    }
+
+    /// <summary>Returns whether a Redis has restarted since the connection, or is a replica without a master.</summary>
+    public async Task<bool> MayHaveLostDataAsync()
+    {
+        Dictionary<string, string> now = await InfoAsync("default");
+        bool hasRestarted = !IsDiststore && now.GetValueOrDefault("run_id") != Info("run_id");
+        return hasRestarted || now.GetValueOrDefault("master_link_status") == "down";
+    }
+
     /// <summary>Returns a numeric setting, or null if the server does not tell it. Hosted ones often do not.</summary>
     public async Task<long?> SettingAsync(string name)
     {
@@ -147,13 +194,13 @@ internal sealed class RedisServer : IAsyncDisposable
         IEnumerable<int> databases = Enumerable.Range(0, DatabaseCount);
         if (!IsDiststore)
         {
-            databases = await UsedDatabasesAsync();
+            databases = await RepeatAsync(UsedDatabasesAsync);
         }
 
         var counts = new SortedDictionary<int, long>();
         foreach (int database in databases)
         {
-            long count = (long)await CallAsync(database, "DBSIZE");
+            long count = (long)await RepeatAsync(() => CallAsync(database, "DBSIZE"));
             if (count > 0)
             {
                 counts[database] = count;
@@ -166,14 +213,15 @@ internal sealed class RedisServer : IAsyncDisposable
     /// <summary>
     /// Returns the keys of these databases in pages. A key can be in several pages, but only once in each.
     /// </summary>
-    public async IAsyncEnumerable<KeyName[]> ScanAsync(IEnumerable<int> databases)
+    public async IAsyncEnumerable<KeyName[]> ScanAsync(IEnumerable<int> databases, string? type = null)
     {
+        object[] options = ["MATCH", Pattern, "COUNT", KeysPerScan, .. type is null ? [] : (object[])["TYPE", type]];
         foreach (int database in databases)
         {
             string cursor = "0";
             do
             {
-                RedisResult page = await CallAsync(database, "SCAN", cursor, "MATCH", Pattern, "COUNT", KeysPerScan);
+                RedisResult page = await RepeatAsync(() => CallAsync(database, "SCAN", [cursor, .. options]));
                 cursor = (string)page[0]!;
                 byte[][] names = (byte[][])page[1]!;
                 yield return [.. names.DistinctBy(Convert.ToBase64String).Select(name => new KeyName(database, name))];
@@ -211,6 +259,19 @@ internal sealed class RedisServer : IAsyncDisposable
     /// <summary>Returns the type of a key, or "none".</summary>
     public async Task<string> TypeAsync(KeyName key) => (string)(await CallAsync(key.Database, "TYPE", key.Bytes))!;
 
+    /// <summary>Returns whether a key is a stream with consumer groups.</summary>
+    public async Task<bool> HasGroupsAsync(KeyName key)
+    {
+        try
+        {
+            return (await CallAsync(key.Database, "XINFO", "GROUPS", key.Bytes)).Length > 0;
+        }
+        catch (ErrorReplyException error) when (error.IsKeyGone)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Returns the type and the expiry time of a key, or null if it does not exist.</summary>
     public async Task<KeyHeader?> HeadAsync(KeyName key)
     {
@@ -237,7 +298,7 @@ internal sealed class RedisServer : IAsyncDisposable
         await _connection.DisposeAsync();
     }
 
-    private static ConfigurationOptions Configure(RedisAddress address, DiststoreClientOptions options)
+    private static ConfigurationOptions Configure(RedisAddress address, DiststoreClientOptions options, bool subscribes)
     {
         var tls = new SslClientAuthenticationOptions { TargetHost = address.Host };
         TlsFiles.Apply(options, tls);
@@ -249,7 +310,7 @@ internal sealed class RedisServer : IAsyncDisposable
             Password = address.Password,
             Ssl = address.UsesTls,
             SslClientAuthenticationOptions = _ => tls,
-            ClientName = "diststore-import",
+            ClientName = $"diststore-import-{Guid.NewGuid():N}",
             Protocol = RedisProtocol.Resp2,
             AllowAdmin = true,
             AbortOnConnectFail = true,
@@ -262,7 +323,8 @@ internal sealed class RedisServer : IAsyncDisposable
             // The library needs neither a key nor a channel of its own for a single server.
             TieBreaker = "",
             ConfigurationChannel = "",
-            CommandMap = CommandMap.Create(["SUBSCRIBE"], available: false),
+            CommandMap = subscribes ? CommandMap.Default : CommandMap.Create(["SUBSCRIBE"], available: false),
+            ReconnectRetryPolicy = new LinearRetry(1000),
         };
     }
 
@@ -306,30 +368,12 @@ internal sealed class RedisServer : IAsyncDisposable
             );
         }
 
-        await WaitWhileLoadingAsync();
+        // Redis reads its files after a start. A new cluster elects its masters at the first command.
+        await RepeatAsync(() => CallAsync(0, "EXISTS", "key"));
         int usedCount = (await UsedDatabasesAsync()).DefaultIfEmpty().Max() + 1;
         DatabaseCount = (int)(await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount));
         HasExactExpiry = await KnowsAsync("PEXPIRETIME", "key");
         HasFieldExpiry = await KnowsAsync("HPTTL", "key", "FIELDS", 1, "field");
-    }
-
-    // Redis reads its files after a start. A new cluster elects its masters at the first command.
-    private async Task WaitWhileLoadingAsync()
-    {
-        long began = Stopwatch.GetTimestamp();
-        while (true)
-        {
-            try
-            {
-                await CallAsync(0, "EXISTS", "key");
-                return;
-            }
-            catch (ErrorReplyException error)
-                when (error.Is("LOADING") && Stopwatch.GetElapsedTime(began) < MaxLoadingTime)
-            {
-                await Task.Delay(LoadingCheckPeriod, TimeProvider.System, _cancellationToken);
-            }
-        }
     }
 
     // The version does not tell, because Valkey and Diststore report one of Redis for the sake of clients.

@@ -17,7 +17,6 @@ internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCou
 
     public async IAsyncEnumerable<ValuePart> ReadAsync()
     {
-        Dictionary<string, RedisResult> stream = (await InfoAsync("STREAM")).ToDictionary();
         Dictionary<string, RedisResult>[] groups = MapsOf(await InfoAsync("GROUPS"));
 
         // Only XGROUP can create a stream without an entry.
@@ -41,6 +40,8 @@ internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCou
             yield return part;
         }
 
+        // These figures are read last. Otherwise they could be lower than those of entries that were added meanwhile.
+        Dictionary<string, RedisResult> stream = (await InfoAsync("STREAM")).ToDictionary();
         yield return new ValuePart("XSETID", (byte[])stream["last-generated-id"]!) { Options = CountersOf(stream) };
 
         // These come last, because Redis 8 limits ENTRIESREAD to the number of entries that were added.

@@ -50,8 +50,8 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
         return isTooLarge ? $"an element has more than {MaxElementBytes:N0} bytes" : null;
     }
 
-    /// <summary>Checks the quota. The target needs somewhat more than the bytes of keys and values.</summary>
-    /// <param name="bytes">The size of all keys and values to copy.</param>
+    /// <summary>Checks the quota.</summary>
+    /// <param name="bytes">The estimated size of all keys in the target.</param>
     public string? CheckRoom(long bytes)
     {
         long quota = target.InfoNumber("maxmemory");
@@ -61,6 +61,6 @@ internal sealed class TargetLimits(RedisServer target, long maxStringBytes, long
         }
 
         string setting = target.IsDiststore ? "Data:MaxBytes" : "maxmemory";
-        return $"the data needs at least {Bytes.Text(bytes)}, but the target has room for {Bytes.Text(quota)} ({setting})";
+        return $"the data needs about {Bytes.Text(bytes)}, but the target has room for {Bytes.Text(quota)} ({setting})";
     }
 }

@@ -21,6 +21,17 @@ internal sealed record ValuePart(string Command, params byte[][] Arguments)
 
     public long SizeBytes => Arguments.Sum(static argument => (long)argument.Length);
 
+    /// <summary>An estimate of the bytes in a node. It stores members with scores and pending entries twice.</summary>
+    public long StoredBytes =>
+        Command switch
+        {
+            "SET" => SizeBytes,
+            "ZADD" or "XCLAIM" => (2 * SizeBytes) + 32,
+            "RPUSH" => SizeBytes + 4,
+            "XADD" => SizeBytes + 16 + Arguments.Length,
+            _ => SizeBytes + 8,
+        };
+
     /// <summary>
     /// Returns the part's term in the digest of its value. The digest is a sum, because servers return the elements of
     /// hashes and sets in different orders.

@@ -38,19 +38,14 @@ internal sealed class ValueReader(RedisServer server, KeyHeader key, bool hasStr
         return Encoding.ASCII.GetBytes(number == 0 ? "0" : number.ToString("R", CultureInfo.InvariantCulture));
     }
 
-    private async ValueTask<bool> MoveNextAsync(IAsyncEnumerator<ValuePart> parts)
+    private static async ValueTask<bool> MoveNextAsync(IAsyncEnumerator<ValuePart> parts)
     {
         try
         {
             return await parts.MoveNextAsync();
         }
-        catch (ErrorReplyException)
+        catch (ErrorReplyException error) when (error.IsKeyGone)
         {
-            if (await server.TypeAsync(key.Name) == key.Type)
-            {
-                throw;
-            }
-
             return false;
         }
     }

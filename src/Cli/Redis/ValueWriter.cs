@@ -9,7 +9,6 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     private const int ElementsPerLongCommand = 10_000;
     private const int ElementsPerShortCommand = 250;
     private const int MaxStoredBytesForLongCommands = 12 << 20;
-    private const int StoredOverheadBytes = 32; // of an element
 
     private const int MaxElementsInFlight = 50_000;
     private const int MaxCommandsInFlight = 200;
@@ -19,7 +18,7 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     private long _elementBytes;
     private long _bytesInFlight;
     private int _elementsInFlight;
-    private long _storedBytes; // an estimate; a sorted set stores each element twice
+    private long _storedBytes;
     private bool _hasBegun;
 
     private int ElementsPerCommand =>
@@ -45,7 +44,7 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
         {
             _elements.Add(part);
             _elementBytes += part.SizeBytes;
-            _storedBytes += (2 * part.SizeBytes) + StoredOverheadBytes;
+            _storedBytes += part.StoredBytes;
         }
         else
         {

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
 using System.Text.RegularExpressions;
@@ -166,7 +167,7 @@ public sealed partial class RedisImportTests
         await SendAsync(
             redis.Port,
             $"SADD set {Numbers(12_000)}",
-            $"RPUSH list {large}",
+            $"RPUSH list {large} {large} {large}",
             $"RPUSH list {large} {Numbers(1000)}"
         );
 
@@ -174,7 +175,7 @@ public sealed partial class RedisImportTests
 
         string counts = (await SendAsync(node.RedisPort, "INFO commandstats"))[0];
         Assert.Contains("cmdstat_sadd:calls=2,", counts, StringComparison.Ordinal);
-        Assert.Contains("cmdstat_rpush:calls=6,", counts, StringComparison.Ordinal);
+        Assert.Contains("cmdstat_rpush:calls=8,", counts, StringComparison.Ordinal);
     }
 
     [SkippableFact]
@@ -267,6 +268,47 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
+    public async Task A_key_is_repeated_if_the_target_is_loading_during_the_copy()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        using RealRedis target = await RealRedis.StartAsync(
+            "--enable-debug-command yes --key-load-delay 1000 --loading-process-events-interval-bytes 1024".Split(' ')
+        );
+        await SendAsync(redis.Port, [.. Enumerable.Range(0, 20_000).Select(static i => $"RPUSH {i} a b")]);
+
+        Task<CliRun> import = ImportAsync(redis.Port, target.Port);
+        await Eventually.TrueAsync(async () => (await SendAsync(target.Port, "DBSIZE"))[0].Length > ":999".Length);
+        await SendAsync(target.Port, "DEBUG RELOAD");
+
+        AssertRun(await import, ExitCode.Success, "20000\t0\t0\n");
+        Assert.Contains("LOADING", (await SendAsync(target.Port, "INFO errorstats"))[0], StringComparison.Ordinal);
+    }
+
+    [SkippableTheory]
+    [InlineData("ZADD k {0} member-{0}")]
+    [InlineData("HSET k field-{0} {0}")]
+    [InlineData("SADD k member-{0}")]
+    [InlineData("RPUSH k job-{0}")]
+    [InlineData("XADD k * name job-{0}")]
+    [InlineData("SET key-{0} {0}")]
+    [InlineData("HSET key-{0} name {0}")]
+    public async Task The_dry_run_estimates_the_stored_size(string command)
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, [.. Enumerable.Range(0, 5000).Select(i => string.Format(null, command, i))]);
+
+        CliRun run = await ImportAsync(redis.Port, node.RedisPort);
+
+        double estimate = NumberAfter("with about ", run.Error) * 1000; // in kB
+        double stored = NumberAfter("used_memory:", (await SendAsync(node.RedisPort, "INFO memory"))[0]);
+        Assert.InRange(estimate / stored, 0.95, 1.6);
+
+        static double NumberAfter(string label, string text) =>
+            double.Parse(text.Split(label)[1].Split(' ', '\r')[0], CultureInfo.InvariantCulture);
+    }
+
+    [SkippableFact]
     public async Task The_quota_and_functions_are_reported_and_a_failed_copy_says_what_to_do()
     {
         using RealRedis redis = await RealRedis.StartAsync();
@@ -277,7 +319,7 @@ public sealed partial class RedisImportTests
 
         CliRun run = await ImportAsync(redis.Port, node.RedisPort);
 
-        AssertRun(run, ExitCode.Refused, "", "needs at least 2.10 MB, but the target has room for 1.00 MB");
+        AssertRun(run, ExitCode.Refused, "", "needs about 2.10 MB, but the target has room for 1.00 MB");
         AssertRun(run, ExitCode.Refused, "", "the source has functions");
         CliRun forced = await ImportAsync(redis.Port, node.RedisPort, "--force");
         AssertRun(forced, ExitCode.Refused, "", "refused RPUSH: OOM");
@@ -424,7 +466,7 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
-    public async Task A_source_without_CONFIG_and_PEXPIRETIME_works()
+    public async Task A_source_without_CONFIG_MEMORY_and_PEXPIRETIME_works()
     {
         using RealRedis redis = await RealRedis.StartAsync([
             "--rename-command",
@@ -433,9 +475,12 @@ public sealed partial class RedisImportTests
             "--rename-command",
             "PEXPIRETIME",
             "",
+            "--rename-command",
+            "MEMORY",
+            "",
         ]);
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
-        await SendAsync(redis.Port, "SELECT 3", $"SET a 1 PXAT {Tomorrow}", "SET b 1");
+        await SendAsync(redis.Port, "SELECT 3", $"SET a 1 PXAT {Tomorrow}", "RPUSH b 1");
 
         AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "2\t0\t0\n");
 

@@ -11,6 +11,9 @@ internal sealed record Surroundings
     /// <summary>The input at a prompt, or null without a terminal.</summary>
     public string? Typed { get; init; }
 
+    /// <summary>Standard input, instead of <see cref="Typed"/>.</summary>
+    public Stream? Input { get; init; }
+
     public bool IsOutputTerminal { get; init; }
 
     public Dictionary<string, string> Environment { get; init; } = [];
@@ -32,7 +35,7 @@ internal sealed record Surroundings
         var text = new StreamWriter(Output, leaveOpen: true) { AutoFlush = true };
         TextWriter messages = IsOutputTerminal ? text : error; // a terminal shows both streams
         using var terminal = new Terminal(
-            new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")),
+            Input ?? new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")),
             Output,
             text,
             messages

@@ -1,0 +1,94 @@
+using System.Diagnostics;
+using Diststore.Cli.Invocation;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>Copies a source while programs write to it, until the user confirms that they have stopped.</summary>
+internal sealed class RedisFollower(RedisServer source, RedisImport import, Terminal terminal)
+{
+    private static readonly TimeSpan RoundPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ReportPeriod = TimeSpan.FromSeconds(10);
+
+    // A node reports a change within 2 s.
+    private static readonly TimeSpan LastChangesTime = TimeSpan.FromSeconds(3);
+
+    private readonly ChangedNames _changes = new(source);
+
+    /// <summary>Returns whether the user wants the comparison.</summary>
+    public async Task<bool> RunAsync(Survey survey, CancellationToken cancellationToken)
+    {
+        _changes.Subscribe();
+        await CopyChangesAsync();
+        TimeSpan groupsTime = await TimeAsync(import.CopyGroupsAsync);
+        Task<bool> confirmation = ConfirmAsync(cancellationToken);
+        Stopwatch? sinceReport = null;
+        while (!confirmation.IsCompleted)
+        {
+            TimeSpan downtime = LastChangesTime + await TimeAsync(CopyChangesAsync) + groupsTime;
+            if (!(sinceReport?.Elapsed < ReportPeriod))
+            {
+                sinceReport = Stopwatch.StartNew();
+                terminal.Report(
+                    $"following; expect {downtime.TotalSeconds:N0} s of downtime, and {survey.CompareSeconds:N0} s "
+                        + "more for a comparison. Stop all writers, and then type compare, or finish to skip that"
+                );
+            }
+
+            await Task.WhenAny(confirmation, Task.Delay(RoundPause, TimeProvider.System, cancellationToken));
+        }
+
+        bool compares = await confirmation;
+        await CopyChangesAsync();
+        await import.CopyGroupsAsync(); // Redis reports no change of a group
+        return compares;
+    }
+
+    private static async Task<TimeSpan> TimeAsync(Func<Task> step)
+    {
+        var clock = Stopwatch.StartNew();
+        await step();
+        return clock.Elapsed;
+    }
+
+    private async Task CopyChangesAsync()
+    {
+        byte[][]? names = await _changes.TakeAsync();
+        if (await source.RepeatAsync(source.MayHaveLostDataAsync))
+        {
+            // The target may have the only copy now.
+            throw new CommandFailedException(
+                ExitCode.Refused,
+                $"{source.Name} has restarted or lost its master, so check its data"
+            );
+        }
+
+        if (names is not null)
+        {
+            await import.CopyNamesAsync(names);
+            return;
+        }
+
+        terminal.Report("copying all keys");
+        await import.DeleteOthersAsync();
+        await import.CopyAsync();
+    }
+
+    private async Task<bool> ConfirmAsync(CancellationToken cancellationToken)
+    {
+        using var reader = new StreamReader(terminal.Input, leaveOpen: true);
+        string? answer;
+        do
+        {
+            answer = (await reader.ReadLineAsync(cancellationToken))?.Trim();
+        } while (answer is not (null or "compare" or "finish"));
+
+        if (answer is null)
+        {
+            throw new UsageException("standard input has ended without the word compare or finish");
+        }
+
+        terminal.Report("copying the last changes");
+        await Task.Delay(LastChangesTime, TimeProvider.System, cancellationToken);
+        return answer == "compare";
+    }
+}
