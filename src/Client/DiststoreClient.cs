@@ -75,6 +75,8 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Operations on the cluster, for operators.</summary>
     public ClusterOperations Cluster => new(_runner);
 
+    internal Listings Listings => _listings;
+
     /// <summary>
     /// The log sequence of the last write in this session, or 0 if this client is not a session. Pass the sequence to
     /// <see cref="StartSession"/> to continue the session in another process.

@@ -88,7 +88,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetActivity")]
     Task<ClusterStats> GetStatsAsync();
 
-    /// <summary>Returns the keys with the most reads.</summary>
+    /// <summary>Returns the keys with the most requests.</summary>
     [Alias("GetHotKeys")]
     Task<HotKeys> GetHotKeysAsync();
 
@@ -97,7 +97,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// <see cref="IStatsGrain.ReadStatsAsync"/>.
     /// </summary>
     /// <param name="gateway">Identifies the process of the gateway.</param>
-    /// <param name="report">The gateway's statistics, including the keys with the most reads.</param>
+    /// <param name="report">The gateway's statistics, including the keys with the most requests.</param>
     [Alias("ReportActivity")]
     Task ReportStatsAsync(Guid gateway, ProcessStats report);
 

@@ -1,4 +1,5 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 
@@ -16,10 +17,11 @@ public interface IStatsGrain : IGrainWithStringKey
     Task<NodeStats> ReadStatsAsync(bool withKeys);
 
     /// <summary>
-    /// Returns, for each key, whether this node holds the key. Takes at most <see cref="ProcessStats.MaxKeys"/> keys.
+    /// Returns the header of each key that this node holds, otherwise null. Takes
+    /// at most <see cref="ProcessStats.MaxKeys"/> keys.
     /// </summary>
     [Alias("Holds"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<bool[]> HoldsAsync(string[] keys);
+    Task<EntryHeader?[]> HoldsAsync(string[] keys);
 }
 
 /// <summary>The reply of a node about itself and its gateways.</summary>

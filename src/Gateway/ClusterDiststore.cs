@@ -572,7 +572,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     public async Task<HotKeys> GetHotKeysAsync()
     {
         HotKeys? hotKeys = await ReadFromAnyNodeAsync(static grain => grain.GetHotKeysAsync());
-        return hotKeys ?? new HotKeys(Node: "", ReadsPerSecond: 0, Keys: [], Ranks: []);
+        return hotKeys ?? new HotKeys(Node: "", RequestsPerSecond: 0, Keys: [], Ranks: []);
     }
 
     /// <inheritdoc/>

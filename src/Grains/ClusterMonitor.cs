@@ -1,5 +1,6 @@
 using Diststore.Contracts;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
@@ -50,13 +51,18 @@ internal sealed partial class ClusterMonitor(
 
         string[] keys = [.. ranking.Select(static key => key.Key)];
         string[] names = [.. reachable.Select(static node => node.Name)];
-        bool[]?[] held = await Task.WhenAll(names.Select(name => AskWhichKeysAreHeldAsync(name, keys)));
+        EntryHeader?[]?[] held = await Task.WhenAll(names.Select(name => AskWhichKeysAreHeldAsync(name, keys)));
 
         // For each key of the ranking, the names of the nodes that hold it.
-        string[][] holders = [.. keys.Select((_, key) => names.Where((_, node) => held[node]?[key] == true).ToArray())];
+        string[][] holders =
+        [
+            .. keys.Select((_, key) => names.Where((_, node) => held[node]?[key] is not null).ToArray()),
+        ];
         HotKey[] hotKeys =
         [
-            .. ranking.Take(HotKeys.MaxKeys).Select((key, i) => new HotKey(key.Key, key.Reads, holders[i])),
+            .. ranking
+                .Take(HotKeys.MaxKeys)
+                .Select((key, i) => new HotKey(key.Key, key.Requests, holders[i], NewestHeaderOf(i))),
         ];
 
         int[] holderCounts = [.. holders.Select(static ofKey => ofKey.Length)];
@@ -68,7 +74,10 @@ internal sealed partial class ClusterMonitor(
         );
         long heldKeyCountOfAllNodes = nodes.Sum(static node => node.Stats?.Keys ?? 0);
         RankHolders[] ranks = HotKeyRanking.AverageHoldersByRank(holderCounts, clusterKeyCount, heldKeyCountOfAllNodes);
-        return new HotKeys(self.Name, processes.Sum(static process => process.KeyReads), hotKeys, ranks);
+        return new HotKeys(self.Name, processes.Sum(static process => process.KeyRequests), hotKeys, ranks);
+
+        EntryHeader? NewestHeaderOf(int key) =>
+            held.Select(ofNode => ofNode?[key]).MaxBy(static header => header?.Version);
     }
 
     /// <summary>Returns the statistics of this node, and of the gateways that report to it.</summary>
@@ -108,8 +117,8 @@ internal sealed partial class ClusterMonitor(
         return new NodeReply(name, await CallAsync(name, grain => grain.ReadStatsAsync(withHotKeys)));
     }
 
-    // Returns one element for each key, true if the node holds the key. Returns null if the node did not answer.
-    private async Task<bool[]?> AskWhichKeysAreHeldAsync(string name, string[] keys) =>
+    // Returns null if the node did not answer.
+    private async Task<EntryHeader?[]?> AskWhichKeysAreHeldAsync(string name, string[] keys) =>
         name == self.Name ? await self.HoldsAsync(keys) : await CallAsync(name, grain => grain.HoldsAsync(keys));
 
     // Any exception means that the node did not answer.

@@ -64,6 +64,11 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         Check([.. stats.Keys.Select(static key => key.Key)], ProcessStats.MaxKeys);
         int keyCharacters = stats.Keys.Sum(static key => key.Key.Length);
         bool isTooLarge = keyCharacters > ProcessStats.MaxKeyCharacters || stats.Name.Length > MaxGatewayNameLength;
+        SlowCommand[] slow = stats.Commands?.SlowCommands ?? [];
+        isTooLarge |= slow.Length > CommandStats.MaxSlow;
+        isTooLarge |= slow.Any(static command =>
+            command.Name.Length + (command.Key?.Length ?? 0) > 2 * KeyRules.MaxBytes
+        );
         if (isTooLarge || !HasOnlyFiniteNumbers(stats))
         {
             throw new ArgumentException("the report of the gateway is too large, or one of its numbers is not finite");
@@ -154,8 +159,8 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         // A sum is finite only if all its parts are.
         RequestCounts rates = stats.Rates;
         double sumOfRates = rates.Reads + rates.Hits + rates.Writes + rates.Errors + rates.Bytes;
-        double[] numbers = [sumOfRates, stats.KeyReads, stats.ReadSeconds ?? 0, stats.WriteSeconds ?? 0];
-        return numbers.All(double.IsFinite) && stats.Keys.All(static key => double.IsFinite(key.Reads));
+        double[] numbers = [sumOfRates, stats.KeyRequests, stats.ReadSeconds ?? 0, stats.WriteSeconds ?? 0];
+        return numbers.All(double.IsFinite) && stats.Keys.All(static key => double.IsFinite(key.Requests));
     }
 
     private static void CheckCounts(Transaction transaction)

@@ -5,20 +5,20 @@ namespace Diststore.Grains;
 internal static class HotKeyRanking
 {
     /// <summary>
-    /// Adds up the reads of each key over all processes, and returns the keys, the most read first. The result is
+    /// Adds up the requests of each key over all processes, and returns the keys, the most used first. The result is
     /// limited by <see cref="ProcessStats.MaxKeys"/> and <see cref="ProcessStats.MaxKeyCharacters"/>.
     /// </summary>
     public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
         IEnumerable<KeyStats> keys = processes
             .SelectMany(static process => process.Keys)
-            .GroupBy(static key => key.Key, static key => key.Reads)
-            .Select(static reads => new KeyStats(reads.Key, reads.Sum()));
-        return ProcessStats.MostRead(keys);
+            .GroupBy(static key => key.Key, static key => key.Requests)
+            .Select(static requests => new KeyStats(requests.Key, requests.Sum()));
+        return ProcessStats.MostUsed(keys);
     }
 
     /// <summary>
-    /// Groups the keys by rank, where rank 1 is the most read key. The groups are rank 1, ranks 2 to 3, ranks 4 to 7
+    /// Groups the keys by rank, where rank 1 is the most used key. The groups are rank 1, ranks 2 to 3, ranks 4 to 7
     /// and so on; the last group has all keys without a rank. Returns for each group the average number of nodes that
     /// hold one of its keys.
     /// </summary>

@@ -146,7 +146,7 @@ internal sealed class NodeGrain(
     // The statistics are collected on the thread pool. On the grain's scheduler they would delay replication calls.
     public Task<NodeStats> ReadStatsAsync(bool withKeys) => Task.Run(() => monitor.ReadOwnAsync(withKeys));
 
-    public Task<bool[]> HoldsAsync(string[] keys)
+    public Task<EntryHeader?[]> HoldsAsync(string[] keys)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(keys.Length, ProcessStats.MaxKeys);
         return node.HoldsAsync(keys).AsTask();

@@ -30,6 +30,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         command switch
         {
             ClientCommand client => IsValid(client),
+            ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
@@ -186,6 +187,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 bool isOverQuota = isQuotaEnforced && keys.IsQuotaReached && Grows(client);
                 CommandContext.Require(!isOverQuota, Errors.DataLimitReached);
                 ExecuteSpec(client, keys, reply);
+                break;
+            case ReadElements read:
+                read.Evaluate(keys, reply, pageBytes);
                 break;
             case ImmediateReply immediate:
                 reply.Raw(immediate.Reply);

@@ -71,6 +71,8 @@ internal static class AccessMatrix
     public static IReadOnlyList<AccessCase> Cases { get; } =
     [
         new("GET /v1/kv/{key}", "read", "/v1/kv/{k}"),
+        new("GET /v1/elements/{key}", "read", "/v1/elements/{k}"),
+        new("GET /v1/databases", "read", "/v1/databases", TakesPrefixes: false),
         new("GET /get/{key}", "read", "/get/{k}"),
         new("GET /getlocal/{key}", "read", "/getlocal/{k}"),
         new("GET /list", "read", "/list", Shows: Inside),

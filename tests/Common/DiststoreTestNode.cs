@@ -167,8 +167,11 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         public Task<HotKeys> GetHotKeysAsync()
         {
             ProcessStats own = requests.Read(withKeys: true);
-            HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(key => new HotKey(key.Key, key.Reads, [name]))];
-            return Task.FromResult(new HotKeys(name, own.KeyReads, keys, []));
+            HotKey[] keys =
+            [
+                .. own.Keys.Take(HotKeys.MaxKeys).Select(key => new HotKey(key.Key, key.Requests, [name])),
+            ];
+            return Task.FromResult(new HotKeys(name, own.KeyRequests, keys, []));
         }
     }
 

@@ -6,9 +6,12 @@ internal sealed class TempDirectory(bool inMemory = false) : IDisposable
 {
     /// <summary>The full path.</summary>
     public string Path { get; } =
-        inMemory && Directory.Exists("/dev/shm")
-            ? Directory.CreateDirectory($"/dev/shm/diststore-{Guid.NewGuid():N}").FullName
-            : Directory.CreateTempSubdirectory("diststore-").FullName;
+        inMemory && Directory.Exists("/dev/shm") ? CreateIn("/dev/shm")
+        : IsUsualFolderInMemory ? CreateIn("/var/tmp")
+        : Directory.CreateTempSubdirectory("diststore-").FullName;
+
+    // Backups need a disk.
+    private static bool IsUsualFolderInMemory => new DriveInfo(System.IO.Path.GetTempPath()).DriveType == DriveType.Ram;
 
     /// <summary>Returns the path of an entry in this directory.</summary>
     public string this[string name] => System.IO.Path.Combine(Path, name);
@@ -21,4 +24,7 @@ internal sealed class TempDirectory(bool inMemory = false) : IDisposable
             Directory.Delete(Path, recursive: true);
         }
     }
+
+    private static string CreateIn(string parent) =>
+        Directory.CreateDirectory($"{parent}/diststore-{Guid.NewGuid():N}").FullName;
 }

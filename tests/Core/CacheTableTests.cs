@@ -35,12 +35,12 @@ public sealed class CacheTableTests
         CacheTable table = Table(2);
         table.TryAdd(NewEntry("k0", 1));
         table.TryAdd(NewEntry("k1", 1));
-        Assert.True(table.Contains("k0"));
+        Assert.NotNull(table.Peek("k0"));
         table.TryAdd(NewEntry("k2", 1));
-        Assert.Equal((false, true, true), (table.Contains("k0"), table.Contains("k1"), table.Contains("k2")));
+        Assert.Equal((null, "k1", "k2"), (table.Peek("k0")?.Key, table.Peek("k1")?.Key, table.Peek("k2")?.Key));
 
         _time.Advance(TimeToLive);
-        Assert.False(table.Contains("k1"));
+        Assert.Null(table.Peek("k1"));
     }
 
     [Fact]

@@ -61,25 +61,29 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
     }
 
     [SkippableFact, Trait("Category", "long")]
-    public async Task A_hash_is_shown_as_JSON_and_cannot_be_edited()
+    public async Task A_hash_is_found_by_its_database_and_folder_and_cannot_be_edited()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
-        await wire.AskAsync("HSET hash name Ann");
+        await wire.SendAsync("SELECT 7", "HSET user:1 name \u00c3\u009cmit", "EXPIRE user:1 9000");
 
-        IPage page = await machine.OpenAsync("keys?key=hash");
+        IPage page = await machine.OpenAsync("keys");
+        await page.GetByLabel("Database").SelectOptionAsync(new SelectOptionValue { Label = "7 (1 key)" });
+        await page.GetByRole(AriaRole.Link, new() { Name = "user:" }).ClickAsync();
+        await page.GetByText("hash, 1 element, expires in").WaitForAsync();
+        await page.GetByRole(AriaRole.Link, new() { Name = "1", Exact = true }).ClickAsync();
 
-        await page.GetByText("\"name\": \"Ann\"").WaitForAsync();
+        await page.GetByRole(AriaRole.Cell, new() { Name = "Ümit" }).WaitForAsync();
         Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());
         await page.CloseAsync();
     }
 
     [SkippableFact, Trait("Category", "long")]
-    public async Task A_paged_key_is_shown_with_its_type_and_length()
+    public async Task A_long_list_is_shown_with_its_length_and_in_pages()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
-        await wire.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 2000))}");
+        await wire.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 2000).Select(static i => $"job-{i}"))}");
 
         IPage page = await machine.OpenAsync("keys?key=jobs");
 
@@ -88,6 +92,19 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
             await page.GetByRole(AriaRole.Region, new() { Name = region })
                 .GetByText("list, 2,000 elements")
                 .WaitForAsync();
+        }
+
+        foreach (
+            (string button, string element) in new[]
+            {
+                ("Next", "job-39"),
+                ("Last", "job-1999"),
+                ("Previous", "job-1960"),
+            }
+        )
+        {
+            await page.GetByRole(AriaRole.Button, new() { Name = button }).ClickAsync();
+            await page.GetByRole(AriaRole.Cell, new() { Name = element, Exact = true }).WaitForAsync();
         }
 
         Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());

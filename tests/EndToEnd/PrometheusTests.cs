@@ -35,6 +35,8 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     private const int ValueBytes = 1 << 20;
     private const int QuotaBytes = 15 * ValueBytes;
 
+    // These need minutes of Redis traffic; alerts.test.yaml has cases.
+    private static readonly string[] RedisAlerts = ["DiststoreRedisErrors", "DiststoreRedisSlow", "DiststoreQueueLong"];
     private static readonly string Files = Path.Combine(Programs.Root(), "observability");
 
     private readonly TempDirectory _directory = new();
@@ -100,7 +102,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
                 },
             }
         );
-        using GatewayProcess gateway = await cluster.StartGatewayAsync(monitor);
+        using GatewayProcess gateway = await cluster.StartGatewayAsync(monitor, "Redis:Port=6379");
         CopyConfiguration(cluster);
         File.Copy(Path.Combine(Files, "prometheus", "alerts.yaml"), RulesFile);
         DateTimeOffset start = DateTimeOffset.UtcNow;
@@ -163,7 +165,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         lan.Heal();
         await ExpectAsync("the secondary is back");
 
-        _fired.UnionWith([VoterMissing, StoreDiffers]);
+        _fired.UnionWith([VoterMissing, StoreDiffers, .. RedisAlerts]);
         Assert.Equal(
             AlertName()
                 .Matches(await File.ReadAllTextAsync(RulesFile))
@@ -171,7 +173,21 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
                 .Order(),
             _fired.Order()
         );
-        await CheckDashboardAsync(prometheus, start);
+        using ChildProcess exporter = StartAt(monitor, "prometheus-redis-exporter", "--check-keys=queue:*");
+        using ChildProcess producer = StartAt(
+            monitor,
+            "redis-cli",
+            "-r",
+            "-1",
+            "-i",
+            "0.1",
+            "RPUSH",
+            "queue:mail",
+            "job"
+        );
+        await CheckDashboardAsync(prometheus, start, () =>
+            ChildProcess.RunAsync(_directory.Path, monitor.Wrap(["redis-cli", "GET", "queue:mail"]))
+        );
 
         // Waits until these alerts fire, or until none does.
         async Task ExpectAsync(string situation, params string[] alerts)
@@ -285,23 +301,36 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         }
     }
 
-    private static async Task CheckDashboardAsync(PrometheusServer prometheus, DateTimeOffset start)
+    private ChildProcess StartAt(NetworkNamespace machine, params string[] command) =>
+        ChildProcess.Start(_directory.Path, command[0], machine.Wrap(command));
+
+    private static async Task CheckDashboardAsync(
+        PrometheusServer prometheus,
+        DateTimeOffset start,
+        Func<Task> causeError
+    )
     {
         using JsonDocument dashboard = JsonDocument.Parse(
             await File.ReadAllTextAsync(Path.Combine(Files, "grafana", "diststore.json"))
         );
-        var silent = new List<string>();
-        string[] queries = [.. QueriesIn(dashboard.RootElement).Select(WithVariables)];
-        foreach (string query in queries)
-        {
-            if (await prometheus.CountAsync(query, start, DateTimeOffset.UtcNow) == 0)
+        List<string> silent = [.. QueriesIn(dashboard.RootElement).Select(WithVariables)];
+        Assert.NotEmpty(silent);
+        await Eventually.TrueAsync(
+            async () =>
             {
-                silent.Add(query);
-            }
-        }
+                await causeError();
+                foreach (string query in silent.ToArray())
+                {
+                    if (await prometheus.CountAsync(query, start, DateTimeOffset.UtcNow) > 0)
+                    {
+                        silent.Remove(query);
+                    }
+                }
 
-        Assert.NotEmpty(queries);
-        Assert.True(silent.Count == 0, "no data:\n" + string.Join('\n', silent));
+                return silent.Count == 0 ? null : "no data:\n" + string.Join('\n', silent);
+            },
+            Eventually.Timeout
+        );
     }
 
     // Queries of panels and variables have an id.

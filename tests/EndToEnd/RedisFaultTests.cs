@@ -134,6 +134,27 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
     }
 
     // The fault lasts until the next primary has acknowledged writes. Returns when all clients write again.
+    [Fact]
+    public async Task The_documented_fencing_token_and_its_lock_survive_a_failover()
+    {
+        string guide = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/is-it-for-you.md"));
+        string script = Wire.Quote(guide.Split("redis-cli EVAL \"")[1].Split('"')[0]);
+        int port = Ports.Free(1, [IPAddress.Any])[0];
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={port}");
+        await gateway.Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
+        string Take(string holder) => $"EVAL {script} 2 lock lock:fence {holder} 3600000";
+        using Wire ann = await Wire.ConnectAsync(port);
+        Assert.Equal(":1", await ann.AskAsync(Take("ann")));
+
+        cluster[view.Primary!].Kill();
+        await gateway.Http.PutUntilDoneAsync("first", "2", cluster.Tails);
+
+        using Wire bob = await Wire.ConnectAsync(port);
+        Assert.Equal(["$-1", ":1", ":2"], await bob.SendAsync(Take("bob"), "PEXPIRE lock 0", Take("bob")));
+    }
+
     private async Task HarmPrimaryAsync(
         ProcessCluster cluster,
         bool kills,

@@ -73,7 +73,7 @@ public sealed class StatsTests
 
     private static string Key(int rank) => $"key-{rank:000}";
 
-    private static double Reads(JsonElement key) => key.GetProperty("readsPerSecond").GetDouble();
+    private static double Reads(JsonElement key) => key.GetProperty("requestsPerSecond").GetDouble();
 
     // A node that answers late is missing in the response, and a gateway reports every two seconds.
     private static async Task<JsonElement> WaitForAsync(

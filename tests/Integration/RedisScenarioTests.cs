@@ -44,6 +44,8 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         for (int i = 0; i < 3; i++)
         {
             Assert.Equal("[1500 1501]", await redis.AskAsync("LRANGE jobs 1500 1501"));
+            Response page = await gateway.GetAsync("/v1/elements/jobs?offset=1500&limit=1");
+            Assert.EndsWith("""[["1500"]]}""", page.Body, StringComparison.Ordinal);
         }
 
         Assert.Equal(

@@ -51,7 +51,7 @@ public sealed class StatsTests(ITestOutputHelper output)
             return hot.Keys.Take(HotKeys).All(static key => key.Nodes.Length == 4) && hot.Ranks[^1].Nodes == 2;
         });
         Assert.Equal(Enumerable.Range(0, 100).Select(Key), hot!.Keys.Select(static key => key.Key));
-        Assert.Equal(4000, hot.Keys[0].ReadsPerSecond, precision: 3);
+        Assert.Equal(4000, hot.Keys[0].RequestsPerSecond, precision: 3);
         Assert.Equal(
             [(1, 1), (2, 3), (4, 7), (8, 15), (16, 31), (32, 63), (64, 100), (101, Keys)],
             hot.Ranks.Select(static rank => (rank.From, rank.To))

@@ -193,7 +193,7 @@ internal sealed class FakeRequests(string name) : IRequestStats
             ? ProcessStats.None(name) with
             {
                 Keys = Keys,
-                KeyReads = Keys.Sum(static key => key.Reads),
+                KeyRequests = Keys.Sum(static key => key.Requests),
             }
             : throw Failure;
     }

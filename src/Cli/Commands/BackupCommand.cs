@@ -96,6 +96,14 @@ internal sealed class BackupCommand : ClusterCommand
             }
 
             await using var target = new AtomicFile(file);
+            string folder = Path.GetDirectoryName(FileNames.FollowLinks(file))!;
+            if (new DriveInfo(folder).DriveType == DriveType.Ram)
+            {
+                throw new UsageException(
+                    $"{folder} is in memory, so the backup would vanish; name a disk, or - for standard output"
+                );
+            }
+
             bytes = await DownloadAsync(client, target.Content, cancellationToken);
             target.Complete(overwrite);
         }

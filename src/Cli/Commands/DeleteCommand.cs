@@ -21,6 +21,7 @@ internal sealed class DeleteCommand : ClusterCommand
     private readonly Option<bool> _all = new("--all") { Description = "Delete all keys of the cluster." };
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Do not ask for confirmation." };
     private readonly Option<string?> _ifVersion = EntryOptions.IfVersion();
+    private readonly DatabaseOption _database = new();
 
     public DeleteCommand(SharedOptions shared)
         : base(
@@ -31,7 +32,7 @@ internal sealed class DeleteCommand : ClusterCommand
             "diststore delete --prefix sessions/ --yes"
         )
     {
-        AddParameters(_key, _prefix, _all, _yes, _ifVersion);
+        AddParameters(_key, _prefix, _all, _yes, _ifVersion, _database);
     }
 
     /// <inheritdoc/>
@@ -52,6 +53,7 @@ internal sealed class DeleteCommand : ClusterCommand
 
         if (key is not null)
         {
+            key = _database.ToStored(parsed, key);
             var options = new WriteOptions
             {
                 Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)),
@@ -60,9 +62,9 @@ internal sealed class DeleteCommand : ClusterCommand
             return await PrintWriteAsync(parsed, key, result);
         }
 
-        if (parsed.GetValue(_ifVersion) is not null)
+        if (parsed.GetValue(_ifVersion) is not null || parsed.GetValue(_database) is not null)
         {
-            throw new UsageException("--if-version needs a single KEY");
+            throw new UsageException("--if-version and --db need a single KEY");
         }
 
         if (!parsed.GetValue(_yes))

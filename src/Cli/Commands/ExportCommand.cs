@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.CommandLine;
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
@@ -9,7 +8,7 @@ using Diststore.Client;
 namespace Diststore.Cli.Commands;
 
 /// <summary>Exports entries as lines of JSON.</summary>
-internal sealed partial class ExportCommand : ClusterCommand
+internal sealed class ExportCommand : ClusterCommand
 {
     // Lines are collected until they have this size, and then written to the file together.
     private const int BufferBytes = 256 * 1024;
@@ -99,7 +98,7 @@ internal sealed partial class ExportCommand : ClusterCommand
         var options = new ListOptions { Consistency = Consistency.Strong };
         await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellationToken))
         {
-            if (CollectionTypes().IsMatch(entry.ContentType))
+            if (CollectionInfo.Of(entry.Info) is not null)
             {
                 Terminal.Report($"skipped the Redis collection '{EscapedText.Of(entry.Key)}'; import --to can copy it");
                 code = ExitCode.Refused;
@@ -119,7 +118,4 @@ internal sealed partial class ExportCommand : ClusterCommand
         await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
         return (keyCount, code);
     }
-
-    [GeneratedRegex(@"^application/vnd\.diststore\.(hash|list|set|zset|stream)(;|$)")]
-    private static partial Regex CollectionTypes();
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
 
@@ -10,6 +11,7 @@ internal sealed class GetCommand : ClusterCommand
     private const int BufferBytes = 64 * 1024;
 
     private readonly Argument<string> _key = EntryOptions.Key();
+    private readonly DatabaseOption _database = new();
     private readonly Option<bool> _strong = new("--strong")
     {
         Description = "Show every write that was acknowledged before.",
@@ -18,14 +20,14 @@ internal sealed class GetCommand : ClusterCommand
     public GetCommand(SharedOptions shared)
         : base(
             "get",
-            "Write the value of a key to standard output. Exit code 1: the key does not exist.",
+            "Print the value of a key, or each element of a Redis collection. Exit code 1: the key does not exist.",
             shared,
             "diststore get greeting",
             "diststore get images/logo.png > logo.png",
             "diststore get --strong greeting -o json"
         )
     {
-        AddParameters(_key, _strong);
+        AddParameters(_key, _strong, _database);
     }
 
     /// <inheritdoc/>
@@ -35,13 +37,78 @@ internal sealed class GetCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string key = parsed.GetRequiredValue(_key);
+        string key = _database.ToStored(parsed, parsed.GetRequiredValue(_key));
         ReadOptions? options = parsed.GetValue(_strong) ? ReadOptions.Strong : null;
-        if (OutputOf(parsed) == OutputKind.Json)
+        bool isJson = OutputOf(parsed) == OutputKind.Json;
+        try
+        {
+            if (await TryPrintValueAsync(client, key, options, isJson, cancellationToken) is { } code)
+            {
+                return code;
+            }
+        }
+        catch (DiststoreException exception) when (exception.Problem == DiststoreProblem.PagedKey)
+        {
+            // A large collection has no value.
+        }
+
+        await PrintElementsAsync(client, key, isJson, cancellationToken);
+        return ExitCode.Success;
+    }
+
+    private static string TextOf(JsonElement part) =>
+        part.ValueKind == JsonValueKind.String
+            ? EscapedText.Of(part.GetString()!)
+            : EscapedText.Of(part.GetProperty("base64").GetBytesFromBase64());
+
+    private async Task PrintElementsAsync(
+        DiststoreClient client,
+        string key,
+        bool isJson,
+        CancellationToken cancellationToken
+    )
+    {
+        long offset = 0;
+        string? firstVersion = null;
+        ElementsResponse page;
+        do
+        {
+            page = await client.Listings.ReadElementsAsync(key, offset, cancellationToken);
+            firstVersion ??= page.Version;
+            offset += page.Elements.Length;
+            foreach (JsonElement element in page.Elements)
+            {
+                await Terminal.Text.WriteLineAsync(
+                    isJson ? element.GetRawText() : string.Join('\t', element.EnumerateArray().Select(TextOf))
+                );
+            }
+        } while (offset < page.Length && page.Elements.Length > 0);
+
+        if (page.Version != firstVersion)
+        {
+            Terminal.Report("the key has changed meanwhile, so elements can be missing or repeated");
+        }
+    }
+
+    // Returns the exit code, or null if the key is a collection.
+    private async Task<int?> TryPrintValueAsync(
+        DiststoreClient client,
+        string key,
+        ReadOptions? options,
+        bool isJson,
+        CancellationToken cancellationToken
+    )
+    {
+        if (isJson)
         {
             if (await client.GetAsync(key, options, cancellationToken) is not { } entry)
             {
                 return NotFound(key);
+            }
+
+            if (CollectionInfo.Of(entry.Info) is not null)
+            {
+                return null;
             }
 
             await Terminal.Text.WriteLineAsync(EntryJson.Line(entry));
@@ -52,6 +119,11 @@ internal sealed class GetCommand : ClusterCommand
         if (opened is null)
         {
             return NotFound(key);
+        }
+
+        if (CollectionInfo.Of(opened.Info) is not null)
+        {
+            return null;
         }
 
         byte[] buffer = new byte[BufferBytes];

@@ -8,6 +8,7 @@ namespace Diststore.Cli.Commands;
 internal sealed class IncrCommand : ClusterCommand
 {
     private readonly Argument<string> _key = EntryOptions.Key();
+    private readonly DatabaseOption _database = new();
     private readonly Argument<long> _by = new("by")
     {
         Description = "The number to add. Use a negative one to subtract. Default: 1.",
@@ -28,7 +29,7 @@ internal sealed class IncrCommand : ClusterCommand
             "diststore incr requests/ann --ttl 60"
         )
     {
-        AddParameters(_key, _by, _ttl);
+        AddParameters(_key, _by, _ttl, _database);
     }
 
     /// <inheritdoc/>
@@ -38,7 +39,7 @@ internal sealed class IncrCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string key = parsed.GetRequiredValue(_key);
+        string key = _database.ToStored(parsed, parsed.GetRequiredValue(_key));
         var options = new IncrementOptions
         {
             ExpiryIfCreated = parsed.GetValue(_ttl) is { } ttl ? Durations.Parse(ttl) : null,

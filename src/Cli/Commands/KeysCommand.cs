@@ -21,6 +21,8 @@ internal sealed class KeysCommand : ClusterCommand
         Description = "End each key with NUL and do not escape it, for xargs -0.",
     };
 
+    private readonly DatabaseOption _database = new();
+
     public KeysCommand(SharedOptions shared)
         : base(
             "keys",
@@ -32,7 +34,7 @@ internal sealed class KeysCommand : ClusterCommand
             "diststore keys old/ -0 | xargs -0 -r -n 1 diststore delete --"
         )
     {
-        AddParameters(_prefix, _values, _count, _nulSeparated);
+        AddParameters(_prefix, _values, _count, _nulSeparated, _database);
     }
 
     /// <inheritdoc/>
@@ -42,7 +44,9 @@ internal sealed class KeysCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string prefix = parsed.GetValue(_prefix) ?? "";
+        string prefix = _database.ToStored(parsed, parsed.GetValue(_prefix) ?? "");
+        int databasePrefixLength = _database.ToStored(parsed, "").Length;
+        bool hidesOtherDatabases = parsed.GetValue(_database) == "0";
         bool isNulSeparated = parsed.GetValue(_nulSeparated);
         OutputKind output = OutputOf(parsed);
         Option<bool>[] exclusiveOptions = [_values, _count, _nulSeparated];
@@ -59,26 +63,40 @@ internal sealed class KeysCommand : ClusterCommand
         if (parsed.GetValue(_count))
         {
             KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
-            string table = $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values";
+            // The keys that begin with both prefixes are those that begin with the longer one.
+            string longer = prefix.Length > DatabaseOption.Reserved.Length ? prefix : DatabaseOption.Reserved;
+            if (IsHidden(longer) && longer.StartsWith(prefix, StringComparison.Ordinal))
+            {
+                KeyCount others = await client.CountAsync(longer, options: null, cancellationToken);
+                count = new KeyCount(count.Keys - others.Keys, count.Bytes - others.Bytes);
+            }
+
+            string table = $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values without large collections";
             return await PrintAsync(parsed, count, $"{count.Keys}", table);
         }
 
         if (output == OutputKind.Table && !isNulSeparated)
         {
-            await Terminal.Text.WriteLineAsync($"{"BYTES", 13}  {"VERSION", -12}  {"EXPIRES", -20}  KEY");
+            await Terminal.Text.WriteLineAsync(
+                $"{"LENGTH", 13}  {"TYPE", -6}  {"VERSION", -12}  {"EXPIRES", -20}  KEY"
+            );
         }
 
         if (parsed.GetValue(_values))
         {
             await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options: null, cancellationToken))
             {
-                await Terminal.Text.WriteLineAsync(Line(entry, output));
+                if (!IsHidden(entry.Key))
+                {
+                    await Terminal.Text.WriteLineAsync(Line(AsInDatabase(entry.Info), entry, output));
+                }
             }
 
             return ExitCode.Success;
         }
 
-        await foreach (EntryInfo info in client.ListAsync(prefix, options: null, cancellationToken))
+        IAsyncEnumerable<EntryInfo> infos = client.ListAsync(prefix, options: null, cancellationToken);
+        await foreach (EntryInfo info in infos.Where(info => !IsHidden(info.Key)).Select(AsInDatabase))
         {
             if (isNulSeparated)
             {
@@ -91,6 +109,11 @@ internal sealed class KeysCommand : ClusterCommand
         }
 
         return ExitCode.Success;
+
+        bool IsHidden(string key) =>
+            hidesOtherDatabases && key.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal);
+
+        EntryInfo AsInDatabase(EntryInfo info) => info with { Key = info.Key[databasePrefixLength..] };
     }
 
     private static string Line(EntryInfo info, OutputKind output) =>
@@ -103,17 +126,19 @@ internal sealed class KeysCommand : ClusterCommand
 
     private static string TableRow(EntryInfo info)
     {
-        string? size = info.Size?.ToString("N0", CultureInfo.InvariantCulture);
+        CollectionInfo? collection = CollectionInfo.Of(info);
+        string? length = (collection?.Length ?? info.Size)?.ToString("N0", CultureInfo.InvariantCulture);
         string? version = info.Version?.ToString();
         string? expiry = info.ExpiresAt?.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
-        return $"{size, 13}  {version, -12}  {expiry, -20}  {EscapedText.Of(info.Key)}";
+        string type = collection?.Type ?? "string";
+        return $"{length, 13}  {type, -6}  {version, -12}  {expiry, -20}  {EscapedText.Of(info.Key)}";
     }
 
-    private static string Line(DiststoreEntry entry, OutputKind output) =>
+    private static string Line(EntryInfo info, DiststoreEntry entry, OutputKind output) =>
         output switch
         {
-            OutputKind.Json => EntryJson.Line(entry),
-            OutputKind.Plain => $"{EscapedText.Of(entry.Key)}\t{EscapedText.Of(entry.Value.Span)}",
-            _ => $"{TableRow(entry.Info)}  {EscapedText.Of(entry.Value.Span, EscapedText.ShownCharacters)}",
+            OutputKind.Json => EntryJson.Line(json => EntryJson.Write(json, info, entry)),
+            OutputKind.Plain => $"{EscapedText.Of(info.Key)}\t{EscapedText.Of(entry.Value.Span)}",
+            _ => $"{TableRow(info)}  {EscapedText.Of(entry.Value.Span, EscapedText.ShownCharacters)}",
         };
 }

@@ -15,6 +15,7 @@ internal sealed class PutCommand : ClusterCommand
     private const int MaxValueBytes = 64 * 1024 * 1024;
 
     private readonly Argument<string> _key = EntryOptions.Key();
+    private readonly DatabaseOption _database = new();
     private readonly Argument<string?> _value = new("value")
     {
         Description =
@@ -53,7 +54,7 @@ internal sealed class PutCommand : ClusterCommand
             "diststore put lock me --if-absent --ttl 30"
         )
     {
-        AddParameters(_key, _value, _file, _type, _ttl, _ifAbsent, _ifVersion);
+        AddParameters(_key, _value, _file, _type, _ttl, _ifAbsent, _ifVersion, _database);
     }
 
     /// <inheritdoc/>
@@ -63,7 +64,7 @@ internal sealed class PutCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string key = parsed.GetRequiredValue(_key);
+        string key = _database.ToStored(parsed, parsed.GetRequiredValue(_key));
         string? value = parsed.GetValue(_value);
         string? file = parsed.GetValue(_file);
         if (value is not null && file is not null)

@@ -8,6 +8,7 @@ namespace Diststore.Cli.Commands;
 internal sealed class TouchCommand : ClusterCommand
 {
     private readonly Argument<string> _key = EntryOptions.Key();
+    private readonly DatabaseOption _database = new();
     private readonly Option<string> _ttl = new("--ttl")
     {
         Description = "Delete the key after this time: seconds, or a number with s, m, h or d. Use none to keep it.",
@@ -26,7 +27,7 @@ internal sealed class TouchCommand : ClusterCommand
             "diststore touch sessions/ann --ttl none"
         )
     {
-        AddParameters(_key, _ttl, _ifVersion);
+        AddParameters(_key, _ttl, _ifVersion, _database);
     }
 
     /// <inheritdoc/>
@@ -36,7 +37,7 @@ internal sealed class TouchCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string key = parsed.GetRequiredValue(_key);
+        string key = _database.ToStored(parsed, parsed.GetRequiredValue(_key));
         string ttl = parsed.GetRequiredValue(_ttl);
         Expiry expiry = ttl == "none" ? Expiry.Never : Expiry.After(Durations.Parse(ttl));
         var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };

@@ -116,3 +116,5 @@ internal sealed record EntryBody(
     /// <summary>Returns the exception for a required JSON member that the response lacks.</summary>
     public static JsonException Missing(string name) => new($"The member \"{name}\" is missing.");
 }
+
+internal sealed record ElementsResponse(string Version, long Length, JsonElement[] Elements);

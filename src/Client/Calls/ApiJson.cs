@@ -17,6 +17,7 @@ namespace Diststore.Client;
 [JsonSerializable(typeof(ClusterState))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
+[JsonSerializable(typeof(ElementsResponse))]
 [JsonSerializable(typeof(EventsResponse))]
 [JsonSerializable(typeof(LeaseBody))]
 [JsonSerializable(typeof(ListResponse))]

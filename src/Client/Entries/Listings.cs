@@ -96,6 +96,14 @@ internal sealed class Listings(CallRunner runner, Session? session)
         return total;
     }
 
+    /// <summary>Reads a page of a Redis collection.</summary>
+    public Task<ElementsResponse> ReadElementsAsync(string key, long offset, CancellationToken cancellationToken)
+    {
+        string target = $"/v1/elements/{Keys.ToSegment(key)}?offset={offset}&limit={ListOptions.MaxPageSize}";
+        var call = new Call("elements", HttpMethod.Get, target, RetryCondition.Always);
+        return runner.RunJsonAsync(call, ApiJson.Default.ElementsResponse, static (body, _) => body, cancellationToken);
+    }
+
     private Task<CountResponse> CountPageAsync(
         string prefix,
         string? after,

@@ -50,11 +50,13 @@ internal sealed class CacheTable
     }
 
     /// <summary>
-    /// Returns whether there is an entry that has not expired. Unlike <see cref="TryGet"/>, this method does not
+    /// Returns the header of an unexpired entry, or null. Unlike <see cref="TryGet"/>, this method does not
     /// protect the entry from eviction. Thread-safe.
     /// </summary>
-    public bool Contains(string key) =>
-        _entries.TryGet(key, out CachedEntry? cached) && _time.GetTimestamp() < cached.CachedUntil;
+    public EntryHeader? Peek(string key) =>
+        _entries.TryGet(key, out CachedEntry? cached) && _time.GetTimestamp() < cached.CachedUntil
+            ? EntryHeader.Of(cached.Entry)
+            : null;
 
     /// <summary>
     /// Finds an entry that has not expired, and its remaining time to live: <see langword="null"/> if the entry does

@@ -61,8 +61,8 @@ internal sealed class LocalCache
         );
     }
 
-    /// <inheritdoc cref="CacheTable.Contains"/>
-    public bool Contains(string key) => _table.Contains(key);
+    /// <inheritdoc cref="CacheTable.Peek"/>
+    public EntryHeader? Peek(string key) => _table.Peek(key);
 
     /// <summary>
     /// Applies a response of the upstream. Ignores the response if another response has advanced the cache since the

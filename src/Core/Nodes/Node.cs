@@ -379,10 +379,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     // Requests of operators, and requests in which the user names the node that must handle them.
 
     /// <summary>
-    /// Returns for each key whether this node holds it: in the store of an in-sync master, or in the local cache.
+    /// Returns the header of each key that this node holds, as an in-sync master or in the local cache; otherwise null.
     /// Thread-safe.
     /// </summary>
-    public ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
+    public ValueTask<EntryHeader?[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
 
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
     public DiskStats ReadDiskStats() => _context.Store.ReadDiskStats();

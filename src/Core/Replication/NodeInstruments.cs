@@ -28,6 +28,7 @@ internal sealed class NodeInstruments
     private readonly Counter<long>? _writes;
     private readonly Counter<long>? _expiredEntries;
     private readonly Counter<long>? _evictedEntries;
+    private readonly Counter<long>? _requeuedPops;
     private readonly Counter<long>? _syncedEntries;
     private readonly Counter<long>? _misses;
     private readonly Counter<long>? _queriesSent;
@@ -50,6 +51,7 @@ internal sealed class NodeInstruments
             "Expired entries turned into tombstones as the primary."
         );
         _evictedEntries = Counter("diststore.entries.evicted", "{entry}", "Keys evicted as the primary.");
+        _requeuedPops = Counter("diststore.pops.requeued", "{pop}", "Unacked pops requeued as the primary.");
         _syncedEntries = Counter(
             "diststore.sync.entries",
             "{entry}",
@@ -83,6 +85,9 @@ internal sealed class NodeInstruments
     public void EntriesExpired(int entries) => _expiredEntries?.Add(entries, _nodeTag);
 
     public void EntriesEvicted(int entries) => _evictedEntries?.Add(entries, _nodeTag);
+
+    /// <summary>Thread-safe.</summary>
+    public void PopRequeued() => _requeuedPops?.Add(1, _nodeTag);
 
     /// <summary>Counts entries that this node has received as a learner.</summary>
     public void Synced(SyncKind kind, int entries) =>

@@ -1,9 +1,4 @@
-using System.Buffers;
 using System.Buffers.Binary;
-using System.Globalization;
-using System.Text;
-using System.Text.Json;
-using System.Text.Unicode;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Redis.Types;
@@ -60,64 +55,5 @@ internal static class CollectionValues
     {
         ulong order = BinaryPrimitives.ReadUInt64BigEndian(bytes);
         return BitConverter.UInt64BitsToDouble(order >= SignBit ? order & ~SignBit : ~order);
-    }
-
-    /// <summary>Returns an inline collection as JSON.</summary>
-    public static byte[] ToJson(ValueKind kind, byte[] value)
-    {
-        var buffer = new ArrayBufferWriter<byte>();
-        using var json = new Utf8JsonWriter(buffer);
-        List<Item> items = ReadTrees(kind, value)[0].Page.Items;
-        if (kind is ValueKind.List or ValueKind.Set)
-        {
-            json.WriteStartArray();
-            items.ForEach(item => WriteBytes(json, kind == ValueKind.List ? item.Value : item.Key[HashBytes..]));
-            json.WriteEndArray();
-        }
-        else
-        {
-            json.WriteStartObject();
-            items.ForEach(item => WritePair(json, kind, item));
-            json.WriteEndObject();
-        }
-
-        json.Flush();
-        return buffer.WrittenSpan.ToArray();
-    }
-
-    private static void WritePair(Utf8JsonWriter json, ValueKind kind, Item item)
-    {
-        if (kind == ValueKind.Stream)
-        {
-            StreamRecord entry = StreamRecord.Read(item.Key, item.Value);
-            json.WriteStartArray(entry.Id.ToText());
-            entry.Parts.ForEach(part => WriteBytes(json, part));
-            json.WriteEndArray();
-            return;
-        }
-
-        int nameAt = kind == ValueKind.Hash ? HashBytes : ScoreBytes;
-        json.WritePropertyName(Encoding.UTF8.GetString(item.Key.Span[nameAt..]));
-        if (kind == ValueKind.Hash)
-        {
-            WriteBytes(json, item.Value);
-        }
-        else
-        {
-            json.WriteStringValue(ReadScore(item.Key.Span).ToString(CultureInfo.InvariantCulture));
-        }
-    }
-
-    private static void WriteBytes(Utf8JsonWriter json, ReadOnlyMemory<byte> bytes)
-    {
-        if (Utf8.IsValid(bytes.Span))
-        {
-            json.WriteStringValue(bytes.Span);
-            return;
-        }
-
-        json.WriteStartObject();
-        json.WriteBase64String("base64", bytes.Span);
-        json.WriteEndObject();
     }
 }

@@ -3,13 +3,13 @@ using System.Runtime.InteropServices;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and El
+/// Finds the keys with the most requests in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and El
 /// Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). Each item has two
-/// counts: its weight decides which item is replaced, and its reads are reported. At the capacity, a new item replaces
-/// the item with the least weight. The new item inherits the weight of the replaced item, but not the reads. So the
-/// reported reads are never too high. Not thread-safe.
+/// counts: its weight decides which item is replaced, and its requests are reported. At the capacity, a new item replaces
+/// the item with the least weight. The new item inherits the weight of the replaced item, but not the requests. So the
+/// reported requests are never too high. Not thread-safe.
 /// </summary>
-/// <param name="capacity">The maximum number of items. A key with more than 1/capacity of all reads is found.</param>
+/// <param name="capacity">The maximum number of items. A key with more than 1/capacity of all requests is found.</param>
 internal sealed class FrequentKeys(int capacity)
 {
     // Items that have decayed below this weight are dropped.
@@ -21,28 +21,28 @@ internal sealed class FrequentKeys(int capacity)
     /// <summary>The items, in no order.</summary>
     public IReadOnlyList<Item> Items => _items;
 
-    public void Add(string key, double reads)
+    public void Add(string key, double requests)
     {
         if (_indexes.TryGetValue(key, out int index))
         {
             ref Item item = ref CollectionsMarshal.AsSpan(_items)[index];
-            item = item with { Weight = item.Weight + reads, Reads = item.Reads + reads };
+            item = item with { Weight = item.Weight + requests, Requests = item.Requests + requests };
         }
         else if (_items.Count < capacity)
         {
             _indexes.Add(key, _items.Count);
-            _items.Add(new Item(key, Weight: reads, Reads: reads));
+            _items.Add(new Item(key, Weight: requests, Requests: requests));
         }
         else
         {
             int rarest = FindRarest();
             _indexes.Remove(_items[rarest].Key);
             _indexes.Add(key, rarest);
-            _items[rarest] = new Item(key, Weight: _items[rarest].Weight + reads, Reads: reads);
+            _items[rarest] = new Item(key, Weight: _items[rarest].Weight + requests, Requests: requests);
         }
     }
 
-    /// <summary>Multiplies all weights and reads by a factor. Drops the keys that were not read for long.</summary>
+    /// <summary>Multiplies all weights and requests by a factor. Drops the keys that were not used for long.</summary>
     public void Decay(double factor)
     {
         _items.RemoveAll(item => item.Weight * factor < MinWeight);
@@ -50,7 +50,7 @@ internal sealed class FrequentKeys(int capacity)
         for (int i = 0; i < _items.Count; i++)
         {
             Item item = _items[i];
-            _items[i] = item with { Weight = item.Weight * factor, Reads = item.Reads * factor };
+            _items[i] = item with { Weight = item.Weight * factor, Requests = item.Requests * factor };
             _indexes.Add(item.Key, i);
         }
     }
@@ -74,8 +74,8 @@ internal sealed class FrequentKeys(int capacity)
     /// <summary>A tracked key.</summary>
     /// <param name="Key">The key.</param>
     /// <param name="Weight">
-    /// The estimated reads of the key, including the weight of the item that this item has replaced.
+    /// The estimated requests of the key, including the weight of the item that this item has replaced.
     /// </param>
-    /// <param name="Reads">The reads of the key since this item was added.</param>
-    internal readonly record struct Item(string Key, double Weight, double Reads);
+    /// <param name="Requests">The requests of the key since this item was added.</param>
+    internal readonly record struct Item(string Key, double Weight, double Requests);
 }

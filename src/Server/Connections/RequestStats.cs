@@ -13,16 +13,19 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     : IRequestStats
 {
     /// <summary>
-    /// The number of keys that are tracked. Beyond this number, the key with the fewest reads is dropped.
+    /// The number of keys that are tracked. Beyond this number, the key with the fewest requests is dropped.
     /// </summary>
     public const int MaxKeys = 1024;
+
+    // The keys of one write that count as hot keys. The scripts of BullMQ name up to 14.
+    private const int MaxKeysOfWrite = 16;
 
     private const double LatencyPercentile = 0.99;
 
     private readonly Lock _lock = new();
 
     // _lock guards all fields below. Older counts fade out within a window: rates and latencies within _requestWindow,
-    // and the reads of hot keys within _keyWindow.
+    // and the requests for hot keys within _keyWindow.
     private readonly DecayingWindow _requestWindow = new(TimeSpan.FromSeconds(5));
     private readonly DecayingWindow _keyWindow = new(TimeSpan.FromSeconds(HotKeys.WindowSeconds));
     private readonly FrequentKeys _hotKeys = new(MaxKeys);
@@ -35,8 +38,11 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     // make this dictionary grow.
     private readonly Dictionary<string, long> _writesByToken = [];
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
-    private double _keyReads; // the estimated reads of all keys, in _keyWindow
+    private double _keyRequests; // the estimated requests for all keys, in _keyWindow
     private long _collectedAt = time.GetTimestamp(); // of the last collection; read also without the lock
+
+    /// <summary>Set when the first Redis client connects.</summary>
+    public Func<CommandStats>? ReadCommandStats { get; set; }
 
     /// <summary>Serves a connection, and collects its counts when it ends.</summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
@@ -73,12 +79,15 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
         }
     }
 
-    /// <summary>Counts a command of the Redis protocol: as one write, or as a read of each key.</summary>
-    public void OnCommand(
+    /// <summary>
+    /// Counts a command of the Redis protocol: as one write, or as a read of each key. Returns whether it is in the
+    /// sample.
+    /// </summary>
+    public bool OnCommand(
         ConnectionStats connection,
         bool isWrite,
         string[] keys,
-        long startedAt,
+        TimeSpan duration,
         bool isForwarded,
         bool hasFailed
     )
@@ -98,7 +107,8 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
             connection.AddForwarded(isForwarded ? Math.Max(1, keys.Length) : 0);
         }
 
-        if (!isWrite && keys.Length > 1)
+        bool isMultiGet = !isWrite && keys.Length > 1;
+        if (isMultiGet)
         {
             OnManyKeysRead(connection, keys);
         }
@@ -106,9 +116,10 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
         int weight = NextWeight(isWrite);
         if (weight > 0)
         {
-            string? readKey = !isWrite && keys.Length == 1 ? keys[0] : null;
-            AddSample(isWrite, readKey, weight, time.GetElapsedTime(startedAt));
+            AddSample(isWrite, isMultiGet ? [] : keys.Take(MaxKeysOfWrite).Distinct(), weight, duration);
         }
+
+        return weight > 0;
     }
 
     /// <summary>
@@ -140,7 +151,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
                 lock (_lock)
                 {
                     _readSampler.OnSample();
-                    AddKeyRead(key, weight);
+                    AddKeyRequest(key, weight);
                 }
             }
         }
@@ -170,26 +181,27 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
                 _readLatencies.Percentile(LatencyPercentile),
                 _writeLatencies.Percentile(LatencyPercentile),
                 openConnections,
-                _keyReads / _keyWindow.Seconds,
-                withKeys ? TopKeys() : []
+                _keyRequests / _keyWindow.Seconds,
+                withKeys ? TopKeys() : [],
+                ReadCommandStats?.Invoke()
             );
         }
     }
 
     /// <summary>
-    /// Adds a request to the sample. <paramref name="key"/> is the key that the request has read, or null.
+    /// Adds a request to the sample. <paramref name="keys"/> count as hot keys.
     /// <paramref name="weight"/> is the number of requests that this sample stands for, from <see cref="NextWeight"/>.
     /// </summary>
-    public void AddSample(bool isWrite, string? key, int weight, TimeSpan latency)
+    public void AddSample(bool isWrite, IEnumerable<string> keys, int weight, TimeSpan latency)
     {
         lock (_lock)
         {
             SamplerOf(isWrite).OnSample();
             LatencyHistogram latencies = isWrite ? _writeLatencies : _readLatencies;
             latencies.Add(latency, weight);
-            if (key is not null)
+            foreach (string key in keys)
             {
-                AddKeyRead(key, weight);
+                AddKeyRequest(key, weight);
             }
         }
     }
@@ -209,9 +221,9 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
 
     private SampleRate SamplerOf(bool isWrite) => isWrite ? _writeSampler : _readSampler;
 
-    private void AddKeyRead(string key, int weight)
+    private void AddKeyRequest(string key, int weight)
     {
-        _keyReads += weight;
+        _keyRequests += weight;
         _hotKeys.Add(key, weight);
     }
 
@@ -244,7 +256,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
         _readLatencies.Decay(_requestWindow.OldCountsFactor);
         _writeLatencies.Decay(_requestWindow.OldCountsFactor);
         _hotKeys.Decay(_keyWindow.OldCountsFactor);
-        _keyReads *= _keyWindow.OldCountsFactor;
+        _keyRequests *= _keyWindow.OldCountsFactor;
         foreach (TrackedConnection connection in connections.OpenConnections)
         {
             Collect(connection.Stats, _requestWindow.NewCountsFactor);
@@ -269,5 +281,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     }
 
     private KeyStats[] TopKeys() =>
-        ProcessStats.MostRead(_hotKeys.Items.Select(item => new KeyStats(item.Key, item.Reads / _keyWindow.Seconds)));
+        ProcessStats.MostUsed(
+            _hotKeys.Items.Select(item => new KeyStats(item.Key, item.Requests / _keyWindow.Seconds))
+        );
 }

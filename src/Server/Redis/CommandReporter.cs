@@ -10,11 +10,12 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis;
 
-/// <summary>Reports finished commands to the stats, the audit log and the log. Thread-safe.</summary>
+/// <summary>Reports finished commands to the stats, the metrics, the audit log and the log. Thread-safe.</summary>
 internal sealed partial class CommandReporter(
     RedisServices services,
     AuditLog audit,
     RequestStats stats,
+    RedisInstruments instruments,
     ILogger<CommandReporter> logger
 )
 {
@@ -43,14 +44,18 @@ internal sealed partial class CommandReporter(
 
         if (!isDenied && (isFlush || command.Data is not null))
         {
-            stats.OnCommand(
+            bool isSampled = stats.OnCommand(
                 connection,
                 command.MayWrite,
                 command.Keys,
-                session.ReceivedAt,
+                command.Duration,
                 command.IsForwarded,
                 hasFailed: failure is { IsClusterFailure: true }
             );
+            if (isSampled)
+            {
+                instruments.OnSample(command);
+            }
         }
 
         if (command.ClosesConnection && _setupLogThrottle.ShouldLog(IPAddress.None, out _))

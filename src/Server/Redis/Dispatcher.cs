@@ -78,8 +78,10 @@ internal sealed class Dispatcher(Session session)
             }
 
             await _queue.ExecuteAsync();
+            TimeSpan duration = session.Services.Cluster.Time.GetElapsedTime(session.ReceivedAt);
             while (_queue.TryTakeFinished(out QueuedCommand? command))
             {
+                command.Duration = duration;
                 Finish(command);
             }
 
@@ -427,7 +429,8 @@ internal sealed class Dispatcher(Session session)
             command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);
         }
 
-        session.Services.Counters.OnFinished(command, session.ReceivedAt);
+        session.Services.Counters.OnFinished(command);
+        session.Services.SlowLog.OnFinished(session, command);
         if (command.Spec is not null)
         {
             session.Client.Report(command);

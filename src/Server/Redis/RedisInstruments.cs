@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Connections;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 
@@ -8,27 +9,55 @@ namespace Diststore.Server.Redis;
 /// <summary>The metrics of the Redis protocol.</summary>
 internal sealed class RedisInstruments
 {
-    public RedisInstruments(RedisServices services, IMeterFactory meters, ServerOptions options)
+    private readonly KeyValuePair<string, object?> _nodeTag;
+    private readonly Histogram<double> _duration;
+
+    public RedisInstruments(RedisServices services, IMeterFactory meters, ServerOptions options, RequestStats stats)
     {
-        KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Name);
+        stats.ReadCommandStats = () => new CommandStats(services.Waiters.Count, services.SlowLog.Latest());
+        _nodeTag = NodeMeters.TagOf(options.Name);
         Meter meter = meters.CreateFor(options.Name, "Diststore.Redis");
         meter.CreateObservableCounter(
             "diststore.redis.commands",
-            () => MeasureCommands(services.Counters, node).Where(static measurement => measurement.Value > 0),
+            () => MeasureCommands(services.Counters).Where(static measurement => measurement.Value > 0),
             "{command}",
             "Commands of Redis clients."
         );
+        meter.CreateObservableCounter(
+            "diststore.redis.errors",
+            () =>
+                services.Counters.Errors.Select(errors => new Measurement<long>(
+                    errors.Value,
+                    _nodeTag,
+                    new("code", errors.Key)
+                )),
+            "{error}",
+            "Errors of Redis clients, by their first word."
+        );
+        meter.CreateObservableGauge(
+            "diststore.redis.clients.blocked",
+            () => new Measurement<int>(services.Waiters.Count, _nodeTag),
+            "{client}",
+            "Redis clients that wait in a blocking command."
+        );
+        _duration = meter.CreateHistogram(
+            "diststore.redis.command.duration",
+            "s",
+            "Time from a command to its reply, without the time blocked. A sample of about 1,000 a second.",
+            tags: null,
+            NodeMeters.LatencyBuckets
+        );
     }
 
-    private static IEnumerable<Measurement<long>> MeasureCommands(
-        RedisCounters counters,
-        KeyValuePair<string, object?> node
-    )
+    public void OnSample(QueuedCommand command) =>
+        _duration.Record(command.Duration.TotalSeconds, _nodeTag, new("kind", command.MayWrite ? "write" : "read"));
+
+    private IEnumerable<Measurement<long>> MeasureCommands(RedisCounters counters)
     {
         foreach ((string name, CommandCounts counts) in counters.Commands)
         {
-            yield return new(counts.Successes, node, new("command", name), new("outcome", "ok"));
-            yield return new(counts.Errors, node, new("command", name), new("outcome", "error"));
+            yield return new(counts.Successes, _nodeTag, new("command", name), new("outcome", "ok"));
+            yield return new(counts.Errors, _nodeTag, new("command", name), new("outcome", "error"));
         }
     }
 }

@@ -167,6 +167,5 @@ internal sealed record ConnectionServices(
     CommandReporter Reporter,
     TokenAuthenticator Tokens,
     ConnectionLimit Connections,
-    RequestStats Stats,
-    RedisInstruments Instruments // unused, but its constructor publishes the metrics
+    RequestStats Stats
 );

@@ -12,8 +12,8 @@ namespace Diststore.Client.Tests.Cli;
 /// <summary>The examples in the documentation and in the help.</summary>
 public sealed partial class DocumentationTests
 {
-    // jq may not be installed.
-    private const string Before = "set -o pipefail; jq() { cat; }";
+    // These programs may not be installed.
+    private const string Before = "set -o pipefail; jq() { cat; }; rclone() { cat >/dev/null; }";
 
     // The examples assume these entries.
     private static readonly (string Key, string Value)[] Entries =

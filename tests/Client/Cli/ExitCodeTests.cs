@@ -73,7 +73,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
     }
 
     [SkippableFact]
-    public async Task A_full_disk_is_6_and_a_backup_leaves_nothing_there()
+    public async Task A_full_disk_is_6_and_an_export_leaves_nothing_there()
     {
         string? disk = Environment.GetEnvironmentVariable("DISTSTORE_SMALL_DISK");
         Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_SMALL_DISK names no small file system");
@@ -87,16 +87,33 @@ public sealed class ExitCodeTests : IAsyncLifetime
             head -c 200000 /dev/zero >room
             cat /dev/zero >rest 2>/dev/null
             rm room
-            diststore backup a.backup; echo $?
-            ls
+            diststore backup - >a.backup; echo $?
             diststore export all.jsonl; echo $?
+            ls
             """,
             _folder.Path
         );
-        Assert.Equal("6\nrest\n6\n", run.Output);
+        Assert.Equal("6\n6\na.backup\nrest\n", run.Output);
         Assert.All(run.Error.TrimEnd('\n').Split('\n'), static line =>
             Assert.Matches("^diststore: .*No space left on device", line)
         );
+    }
+
+    [SkippableFact]
+    public async Task A_backup_to_memory_is_refused_also_through_a_link()
+    {
+        Skip.IfNot(OperatingSystem.IsLinux(), "only Linux has /dev/shm");
+        using var memory = new TempDirectory(inMemory: true);
+        File.CreateSymbolicLink(_folder["link"], memory["a.backup"]);
+
+        foreach (string target in (string[])[memory.Path, memory["a.backup"], _folder["link"]])
+        {
+            CliRun run = await CliRun.OfAsync(_server, "backup", target);
+
+            Assert.Equal((2, ""), (run.Code, run.Output));
+            Assert.Contains("is in memory", run.Error, StringComparison.Ordinal);
+            Assert.Empty(Directory.GetFiles(memory.Path));
+        }
     }
 
     [Fact]

@@ -42,7 +42,7 @@ public sealed class KeysCommandTests : IAsyncLifetime
         await CliRun.OfAsync(_server, "put", "long", new string('x', 1_000), "--ttl", "1h");
         string[] lines = (await CliRun.OfAsync(_server, "keys", "long", "--values", "-o", "table")).Output.Split('\n');
         Assert.EndsWith("KEY", lines[0], StringComparison.Ordinal);
-        Assert.StartsWith("        1,000  1-11          ", lines[1], StringComparison.Ordinal);
+        Assert.StartsWith("        1,000  string  1-11          ", lines[1], StringComparison.Ordinal);
         Assert.EndsWith($"Z  long  {new string('x', 60)}…", lines[1], StringComparison.Ordinal);
     }
 

@@ -88,23 +88,15 @@ public sealed class TransferTests : IAsyncLifetime
             );
 
     [Fact]
-    public async Task A_paged_key_is_neither_read_nor_imported()
+    public async Task A_paged_key_is_neither_watched_nor_imported()
     {
         const string Root = "application/vnd.diststore.list; length=9000; tree=1.2.1";
         _from.Store.Change(
             new Entry("jobs", Value: [], new ValueFormat(2, null, "1.2.1", 9000), new LogPosition(1, 1))
         );
-        string[][] reads =
-        [
-            ["get", "jobs"],
-            ["watch", "--since", "0", "--once", "--values"],
-        ];
-        foreach (string[] arguments in reads)
-        {
-            CliRun run = await CliRun.OfAsync(_from, arguments);
-            Assert.Equal((5, ""), (run.Code, run.Output));
-            Assert.Contains("the key 'jobs' is a Redis collection", run.Error, StringComparison.Ordinal);
-        }
+        CliRun run = await CliRun.OfAsync(_from, "watch", "--since", "0", "--once", "--values");
+        Assert.Equal((5, ""), (run.Code, run.Output));
+        Assert.Contains("the key 'jobs' is a Redis collection", run.Error, StringComparison.Ordinal);
 
         Assert.Equal("jobs\n", (await CliRun.OfAsync(_from, "keys")).Output);
 

@@ -3,6 +3,7 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Writes;
 using Diststore.Core.Replication;
@@ -161,7 +162,9 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             );
     }
 
-    public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
+    /// <summary>Finds no collection.</summary>
+    public ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
+        new(new QueryResult([new PipelineResult([new CommandResult(CommandStatus.Ok, Reply: [])], Versions: [])]));
 
     public async ValueTask<WriteResult> WriteAsync(
         PrimaryRequest request,
@@ -370,7 +373,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                 more ? keys[..^1] : keys,
                 next,
                 ListedUpTo ?? new LogPosition(1, _sequence),
-                Name
+                Name,
+                Totals: new KeyTotals(new(new long[KeyCounts.Length]), 0, 0, 0, InSync: 1, EvictableDatabases: [])
             )
         );
     }

@@ -144,9 +144,9 @@ internal sealed class FakeStats(IRequestStats? requests = null) : IClusterStats
         ProcessStats own = requests!.Read(withKeys: true);
         HotKey[] keys =
         [
-            .. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Reads, [FakeStore.Name])),
+            .. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Requests, [FakeStore.Name])),
         ];
-        return Task.FromResult(Hot ?? new HotKeys(FakeStore.Name, own.KeyReads, keys, []));
+        return Task.FromResult(Hot ?? new HotKeys(FakeStore.Name, own.KeyRequests, keys, []));
     }
 }
 

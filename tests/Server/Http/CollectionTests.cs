@@ -11,43 +11,20 @@ public sealed class CollectionTests
 {
     // The last page number, the seed, the height and the number of items. Each item is a key and a value.
     private const string Hash = "\0\0\0\u0001\u0005hasha\u0002<\"";
-    private const string List = "\0\0\0\u0002\0\u0001a\0\u0002<\"";
     private const string PagedList = "application/vnd.diststore.list; length=9000; tree=1.2.1";
 
-    [Theory]
-    [InlineData("hash", Hash, "*/*", "hash", Hash)]
-    [InlineData("hash", Hash, "application/json;q=0", "hash", Hash)]
-    [InlineData("hash", Hash, "application/json", "hash+json", "{\"a\":\"\\u003C\\u0022\"}")]
-    [InlineData("list", List, "application/json", "list+json", "[\"a\",\"\\u003C\\u0022\"]")]
-    public async Task The_bytes_are_returned_unless_JSON_is_accepted(
-        string kind,
-        string value,
-        string accept,
-        string type,
-        string body
-    )
+    [Fact]
+    public async Task A_small_collection_has_its_type_and_length_in_the_media_type()
     {
         await using TestServer server = await TestServer.StartAsync();
-        var format = new ValueFormat((byte)Enum.Parse<ValueKind>(kind, ignoreCase: true), ContentType: null);
-        server.Store.Change(new Entry("k", Encoding.ASCII.GetBytes(value), format, new LogPosition(1, 1)));
+        var format = new ValueFormat((byte)ValueKind.Hash, ContentType: null, Length: 1);
+        server.Store.Change(new Entry("k", Encoding.ASCII.GetBytes(Hash), format, new LogPosition(1, 1)));
 
-        Answer answer = await server.SendAsync("GET", "/v1/kv/k", $"Accept: {accept}\r\n");
+        Answer answer = await server.SendAsync("GET", "/v1/kv/k");
 
-        Assert.Equal((200, body), (answer.Status, answer.Body));
-        Assert.Contains(
-            $"\r\nContent-Type: application/vnd.diststore.{type}\r\n",
-            answer.Headers,
-            StringComparison.Ordinal
-        );
-        Assert.Contains("\r\nVary: Accept", answer.Headers, StringComparison.Ordinal);
+        Assert.Equal((200, Hash), (answer.Status, answer.Body));
+        Assert.Contains("Type: application/vnd.diststore.hash; length=1\r\n", answer.Headers, StringComparison.Ordinal);
     }
-
-    [Fact]
-    public void An_item_that_is_no_text_is_Base64_in_JSON() =>
-        Assert.Equal(
-            "{\"a\":{\"base64\":\"/w==\"}}"u8.ToArray(),
-            CollectionValues.ToJson(ValueKind.Hash, [0, 0, 0, 1, 5, .. "hasha"u8, 1, 0xff])
-        );
 
     [Theory]
     [InlineData("PUT", "/v1/kv/k", PagedList, "")]

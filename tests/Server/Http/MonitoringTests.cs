@@ -20,9 +20,9 @@ public sealed class MonitoringTests
         }
 
         Assert.Equal(RequestStats.MaxKeys, keys.Items.Count);
-        FrequentKeys.Item top = keys.Items.MaxBy(static item => item.Reads);
+        FrequentKeys.Item top = keys.Items.MaxBy(static item => item.Requests);
         Assert.Equal("hot", top.Key);
-        Assert.InRange(top.Reads, 8_000, 10_000);
+        Assert.InRange(top.Requests, 8_000, 10_000);
         keys.Decay(1e-9);
         Assert.Empty(keys.Items);
     }

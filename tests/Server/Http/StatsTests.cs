@@ -103,7 +103,7 @@ public sealed class StatsTests : IAsyncLifetime
         }
 
         await SendAsync("shop", HttpMethod.Post, "/v1/read", """{"keys":["twice","flags/checkout"]}""");
-        await SendAsync("shop", HttpMethod.Get, "/v1/kv/twice");
+        await SendAsync("import", HttpMethod.Put, "/v1/kv/twice", "value");
         await SendAsync("shop", HttpMethod.Get, $"/v1/kv/{new string('x', 2000)}"); // refused
 
         JsonElement hot = await JsonAsync("/v1/hot");
@@ -112,10 +112,10 @@ public sealed class StatsTests : IAsyncLifetime
             hot.GetProperty("keys")
                 .EnumerateArray()
                 .Select(static key =>
-                    (key.GetProperty("key").GetString(), key.GetProperty("readsPerSecond").GetDouble())
+                    (key.GetProperty("key").GetString(), key.GetProperty("requestsPerSecond").GetDouble())
                 )
         );
-        Assert.Equal([60, 7], Numbers(hot, "seconds", "readsPerSecond"));
+        Assert.Equal([60, 7], Numbers(hot, "seconds", "requestsPerSecond"));
     }
 
     [Theory]

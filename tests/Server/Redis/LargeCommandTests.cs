@@ -58,7 +58,7 @@ public sealed class LargeCommandTests
             await client.AskAsync(Eval("redis.call('set', 'a', 1) while true do end"))
         );
         Assert.Empty(await server.KeysAsync());
-        Assert.Equal(":3", await client.AskAsync("SLOWLOG LEN"));
+        Assert.Equal(":2", await client.AskAsync("SLOWLOG LEN"));
     }
 
     [Fact]

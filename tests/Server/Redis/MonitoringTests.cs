@@ -1,13 +1,16 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
+using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -219,8 +222,11 @@ public sealed class MonitoringTests
             TokenFileFolder.Line("shop", "write", "s") + " redis/1/",
             TokenFileFolder.Line("root", "admin", "a")
         );
-        await using TestServer server = await TestServer.StartAsync(options =>
-            options.TokensFile = TokensFile.Open(tokens.File)
+
+        // The port's clock stands still. Otherwise a busy machine would make other commands slow too.
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.TokensFile = TokensFile.Open(tokens.File),
+            portTime: new TestTime { HasSystemTimers = true }
         );
         using Wire root = await server.ConnectAsync();
         await root.SendAsync("AUTH a", "SET secret 1", "SELECT 1", "SET cart 1");
@@ -250,17 +256,59 @@ public sealed class MonitoringTests
     }
 
     [Fact]
+    public async Task A_write_that_waits_is_slow_but_a_pop_that_is_blocked_is_not()
+    {
+        var time = new TestTime { HasSystemTimers = true };
+        TimeSpan wait = TimeSpan.Zero;
+        Task WaitAsync(CancellationToken _)
+        {
+            time.Advance(wait);
+            wait = TimeSpan.Zero;
+            return Task.CompletedTask;
+        }
+
+        await using TestServer server = await TestServer.StartAsync(
+            store: node => new SlowStore(node) { BeforeWrite = WaitAsync },
+            portTime: time
+        );
+        using Wire client = await server.ConnectAsync();
+        using Wire worker = await server.ConnectAsync();
+        IRequestStats stats = server.Services.GetRequiredService<IRequestStats>();
+        Task<string> popping = worker.AskAsync("BLPOP jobs 0");
+        await UntilAsync(client, "INFO clients", "blocked_clients:1");
+        Assert.Equal(1, stats.Read(withKeys: false).Commands!.BlockedClients);
+        time.Advance(TimeSpan.FromSeconds(1));
+        await client.AskAsync("RPUSH jobs a");
+        Assert.Equal("[jobs a]", await popping);
+        Assert.Contains("cmdstat_blpop:calls=1,usec=0,", await worker.AskAsync("INFO all"), StringComparison.Ordinal);
+
+        wait = TimeSpan.FromSeconds(1.5);
+        await worker.AskAsync("SET late secret");
+
+        Assert.Matches(@"^\[\[:\d+ :\d+ :1500000 \[SET late secret\]", await client.AskAsync("SLOWLOG GET 1"));
+        Assert.True(
+            stats.Read(withKeys: false).Commands!.SlowCommands is [{ Name: "set", Key: "late", Milliseconds: 1500 }, ..]
+        );
+    }
+
+    [Fact]
     public async Task The_slow_log_keeps_the_beginnings_of_the_latest_commands()
     {
         RedisServices services = new FakeCluster().RedisServices;
         var client = new FakeListener(services);
         byte[] value = Encoding.ASCII.GetBytes(new string('v', 10_000));
-        var command = new ClientCommand(["RPUSH"u8.ToArray(), .. Enumerable.Repeat(value, 1000)], Keys: []);
-
-        for (int i = 0; i < 200; i++)
+        byte[][] arguments = ["RPUSH"u8.ToArray(), .. Enumerable.Repeat(value, 1000)];
+        var command = new QueuedCommand(new RespRequest(arguments, 0), SessionCommands.Table.Find(arguments))
         {
-            services.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime);
-            services.SlowLog.OnEvaluated(client.Session, command, SlowLog.MinTime / 2);
+            Data = new ClientCommand(arguments, Keys: []),
+        };
+
+        for (int i = 0; i < 400; i++)
+        {
+            client.Session.ReceivedAt = i;
+            command.Duration = i % 2 == 0 ? SlowLog.MinClientTime : SlowLog.MinClientTime / 2;
+            services.SlowLog.OnFinished(client.Session, command);
+            services.SlowLog.OnFinished(client.Session, command); // of the same pipeline
         }
 
         Assert.Equal($":{SlowLog.MaxEntries}", await client.AskAsync("SLOWLOG LEN"));

@@ -34,7 +34,6 @@ public sealed class StreamTests
                 + $"25010100{zeroId}{zeroId}",
             Convert.ToHexString(value)
         );
-        Assert.Equal("""{"1-2":["f","v"]}"""u8.ToArray(), CollectionValues.ToJson(ValueKind.Stream, value));
     }
 
     [Theory]

@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using System.Net;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -51,7 +52,8 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         Uri? announced = null,
         TimeProvider? nodeTime = null,
         int pageBytes = 4096,
-        Func<IStore, IStore>? disk = null
+        Func<IStore, IStore>? disk = null,
+        IMeterFactory? meters = null
     )
     {
         TimeProvider time = nodeTime ?? TimeProvider.System;
@@ -72,7 +74,8 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
             new NodeScheduler(),
             time,
             new Random(),
-            new Logger<Node>(new LoggerFactory([log]))
+            new Logger<Node>(new LoggerFactory([log])),
+            meters: meters
         );
         node.Start();
 

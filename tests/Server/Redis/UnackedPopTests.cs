@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
@@ -74,6 +75,33 @@ public sealed class UnackedPopTests
         await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
 
         Assert.Equal($"[message __keyspace@0__:a {expected}]", await subscriber.ReadAsync());
+    }
+
+    [Fact]
+    public async Task The_metric_counts_a_requeued_pop_and_no_delivered_one()
+    {
+        await using ServiceProvider services = new ServiceCollection().AddMetrics().BuildServiceProvider();
+        IMeterFactory meters = services.GetRequiredService<IMeterFactory>();
+        long requeued = 0;
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Name == "diststore.pops.requeued" && instrument.Meter.Scope == meters)
+            {
+                listener.EnableMeasurementEvents(instrument);
+            }
+        };
+        listener.SetMeasurementEventCallback<long>((_, value, _, _) => Interlocked.Add(ref requeued, value));
+        listener.Start();
+        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime, meters: meters);
+        await server.RunElsewhereAsync("RPUSH a x y");
+        await server.RunElsewhereAsync("BLPOP a 0", attemptId: "0/a");
+        await server.RunElsewhereAsync("BLPOP a 0", attemptId: "0/b");
+
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(true));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/b", isDelivered: Task.FromResult(false));
+
+        Assert.Equal(1, requeued);
     }
 
     [Fact]

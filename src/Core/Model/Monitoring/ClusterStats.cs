@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Core.Model.Monitoring;
 
 /// <summary>The statistics of all nodes and gateways.</summary>
@@ -59,15 +61,15 @@ internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through,
     }
 }
 
-/// <summary>The keys that clients read most.</summary>
+/// <summary>The keys that clients read or write most.</summary>
 /// <param name="Node">The node that collected them; empty if none answered.</param>
-/// <param name="ReadsPerSecond">The reads of all keys, including those that are not listed.</param>
-/// <param name="Keys">The keys with the most reads, the most read first; at most <see cref="MaxKeys"/>.</param>
+/// <param name="RequestsPerSecond">The requests for all keys, including those that are not listed.</param>
+/// <param name="Keys">The keys with the most requests, in that order; at most <see cref="MaxKeys"/>.</param>
 /// <param name="Ranks">How many nodes hold a key, by the rank of the key.</param>
 [GenerateSerializer, Immutable, Alias("diststore.hotkeys")]
 public sealed record HotKeys(
     [property: Id(0)] string Node,
-    [property: Id(1)] double ReadsPerSecond,
+    [property: Id(1)] double RequestsPerSecond,
     [property: Id(2)] HotKey[] Keys,
     [property: Id(3)] RankHolders[] Ranks
 )
@@ -75,23 +77,25 @@ public sealed record HotKeys(
     /// <summary>The maximum number of keys.</summary>
     public const int MaxKeys = 100;
 
-    /// <summary>The length of the period over which the reads are averaged, in seconds.</summary>
+    /// <summary>The length of the period over which the requests are averaged, in seconds.</summary>
     public const int WindowSeconds = 60;
 }
 
-/// <summary>A key that clients read often.</summary>
+/// <summary>A key that clients read or write often.</summary>
 /// <param name="Key">The key.</param>
-/// <param name="ReadsPerSecond">Its reads at all nodes and gateways, estimated from a sample.</param>
+/// <param name="RequestsPerSecond">Its requests at all nodes and gateways, estimated from a sample.</param>
 /// <param name="Nodes">The nodes that hold it: in-sync masters, and nodes that cache it.</param>
+/// <param name="Header">Its newest header; null if no node holds it.</param>
 [GenerateSerializer, Immutable, Alias("diststore.hotkey")]
 public sealed record HotKey(
     [property: Id(0)] string Key,
-    [property: Id(1)] double ReadsPerSecond,
-    [property: Id(2)] string[] Nodes
+    [property: Id(1)] double RequestsPerSecond,
+    [property: Id(2)] string[] Nodes,
+    [property: Id(3)] EntryHeader? Header = null
 );
 
 /// <summary>
-/// The average number of nodes that hold a key, for a range of ranks. The key with the most reads has rank 1.
+/// The average number of nodes that hold a key, for a range of ranks. The key with the most requests has rank 1.
 /// </summary>
 /// <param name="From">The first rank.</param>
 /// <param name="To">The last rank.</param>

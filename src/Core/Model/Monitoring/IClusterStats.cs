@@ -8,7 +8,7 @@ public interface IClusterStats
     /// <summary>Returns the statistics of all nodes and gateways, in no order.</summary>
     Task<ClusterStats> GetStatsAsync();
 
-    /// <summary>Returns the keys that clients read most, and which nodes hold them.</summary>
+    /// <summary>Returns the keys that clients use most, and which nodes hold them.</summary>
     Task<HotKeys> GetHotKeysAsync();
 }
 
@@ -16,6 +16,6 @@ public interface IClusterStats
 public interface IRequestStats
 {
     /// <summary>Returns the statistics of this process.</summary>
-    /// <param name="withKeys">True to include the keys with the most reads.</param>
+    /// <param name="withKeys">True to include the keys with the most requests.</param>
     ProcessStats Read(bool withKeys);
 }

@@ -81,18 +81,18 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     }
 
     /// <summary>
-    /// Returns for each key whether this node has it. Has no effect on which cached entries are evicted.
+    /// Returns the header of each key that this node has. Has no effect on which cached entries are evicted.
     /// </summary>
-    public async ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys)
+    public async ValueTask<EntryHeader?[]> HoldsAsync(IReadOnlyList<string> keys)
     {
         ReadSource source = roleManager.ReadSource;
         if (!source.IsFromStore)
         {
-            return [.. keys.Select(cache.Contains)];
+            return [.. keys.Select(cache.Peek)];
         }
 
         IReadOnlyList<EntryHeader?> headers = await context.Store.ReadHeadersAsync(keys);
-        return [.. headers.Select(header => ExistsUnexpired(header, source))];
+        return [.. headers.Select(header => ExistsUnexpired(header, source) ? header : null)];
     }
 
     // If it is unknown whether the entry has expired, the result is false.

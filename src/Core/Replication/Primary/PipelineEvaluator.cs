@@ -163,6 +163,11 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             }
 
             keys.ReleaseSavepoint();
+            if (task.Kind == TaskKind.RequeuePop)
+            {
+                context.Instruments.PopRequeued();
+            }
+
             return new CommandResult(CommandStatus.Ok, Reply: []);
         }
         catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))

@@ -21,6 +21,9 @@ export class ApiError extends Error {
 
 export const hasToken = () => token !== null;
 
+/** True if the node has refused the access token that is in use now, and not an earlier one. */
+export const isTokenRefused = error => error?.status === 401 && token !== null && error.token === token;
+
 export function setToken(text) {
   token = text || null;
 }
@@ -31,6 +34,7 @@ export function setToken(text) {
  */
 export async function send(path, { method = 'GET', headers = {}, body, signal, timeout = timeoutMs } = {}) {
   const allHeaders = { ...headers };
+  const sentToken = token;
   if (token) allHeaders.Authorization = `Bearer ${token}`;
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), timeout);
@@ -55,7 +59,7 @@ export async function send(path, { method = 'GET', headers = {}, body, signal, t
   }
 
   if (response.ok) return response;
-  throw await problemOf(response);
+  throw Object.assign(await problemOf(response), { token: sentToken });
 }
 
 /** Reads a path, and returns the parsed JSON. */

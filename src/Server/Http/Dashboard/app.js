@@ -1,7 +1,7 @@
 // The frame of the dashboard: the header, the access token, and the view that the address names.
 
 import { html, render, useEffect, useState } from './vendor.js';
-import { hasToken, setToken } from './api.js';
+import { hasToken, isTokenRefused, setToken } from './api.js';
 import { refreshFeeds, useFeed } from './feeds.js';
 import { EventsPage } from './events.js';
 import { HotPage } from './hot.js';
@@ -28,8 +28,10 @@ function App() {
     document.title = `${cluster?.writesRefused ? 'Writes refused' : title} · Diststore`;
   });
 
-  const needsToken = error?.status === 401;
-  const tokenError = needsToken && hasToken() ? error : null;
+  // During an outage, the answer to a new token can take seconds. The earlier refusal then says nothing about it.
+  const tokenError = isTokenRefused(error) ? error : null;
+  const isCheckingToken = error?.status === 401 && hasToken() && !tokenError;
+  const needsToken = error?.status === 401 && !isCheckingToken;
   const tokenLabel = access?.name ?? (hasToken() ? 'Token' : 'Use a token');
   const isAdmin = access?.role === 'admin';
   const canWrite = isAdmin || access?.role === 'write';
@@ -50,9 +52,10 @@ function App() {
       <button class="quiet" onClick=${() => setTokenFormOpen(!isTokenFormOpen)}>${tokenLabel}</button>
     </header>
     <main id="main" tabindex="-1">
+      ${isCheckingToken && html`<p class="soft" role="status">Waiting for the cluster …</p>`}
       ${
         error &&
-        !needsToken &&
+        error.status !== 401 &&
         html`
         <p class="failure" role="alert">
           ${failure}: ${error.message}. Trying again …

@@ -4,7 +4,7 @@ import { html, useEffect, useState } from './vendor.js';
 import { getJson, send, within } from './api.js';
 import { untilVisible } from './feeds.js';
 import { Failure } from './dialogs.js';
-import { bytes, exactTime, pagedCollection } from './format.js';
+import { exactTime, typeAndLength } from './format.js';
 
 const maxShownChanges = 30;
 const pauseMs = 1_000;
@@ -91,7 +91,7 @@ export function LiveChanges({ prefix, since, onChange }) {
             <i class=${deleted ? 'warning' : 'good'}></i>
             <p>
               <a class="key" href=${`#/keys?key=${encodeURIComponent(key)}`}>${key}</a>
-              ${' '}<span>${deleted ? 'deleted' : (pagedCollection(contentType) ?? bytes(size))}</span>
+              ${' '}<span>${deleted ? 'deleted' : typeAndLength({ contentType, size })}</span>
             </p>
           </li>`,
         )}

@@ -81,6 +81,7 @@ function addSample({ processes }) {
   // Returns null if no process has a value above 0.
   const worst = name => Math.max(0, ...processes.map(process => process[name] ?? 0)) || null;
   const reads = sum('readsPerSecond');
+  const redis = processes.map(process => process.redis).filter(Boolean);
   samples.push({
     time: Date.now() / 1000,
     reads,
@@ -88,7 +89,7 @@ function addSample({ processes }) {
     readP99Ms: worst('readP99Ms'),
     writes: sum('writesPerSecond'),
     writeP99Ms: worst('writeP99Ms'),
-    bytes: sum('bytesPerSecond'),
+    blocked: redis.length > 0 ? redis.reduce((total, { blockedClients }) => total + blockedClients, 0) : null,
   });
   samples.splice(0, samples.length - maxSamples);
 }

@@ -32,10 +32,17 @@ export function bytes(value) {
   return `${number} ${byteUnits[unit]}`;
 }
 
-/** Returns "list, 9,000 elements" for the media type of a Redis collection in pages, otherwise null. */
-export function pagedCollection(type) {
-  const match = /^application\/vnd\.diststore\.(\w+); length=(\d+); tree=/.exec(type);
-  return match && `${match[1]}, ${count(Number(match[2]))} elements`;
+/** Returns the type and the length for the media type of a Redis collection, otherwise null. */
+export function collectionOf(contentType) {
+  const match = /^application\/vnd\.diststore\.(hash|list|set|zset|stream); length=(\d+)/.exec(contentType);
+  return match && { type: match[1], length: Number(match[2]) };
+}
+
+/** Returns "list, 9,000 elements" for a Redis collection, otherwise "string, 12 B". */
+export function typeAndLength({ contentType, size }) {
+  const collection = collectionOf(contentType);
+  if (!collection) return `string, ${bytes(size)}`;
+  return `${collection.type}, ${count(collection.length)} ${collection.length === 1 ? 'element' : 'elements'}`;
 }
 
 const minuteSeconds = 60;
@@ -60,6 +67,9 @@ export function setClock(date) {
 
 /** The seconds since a time, by the clock of the node. */
 export const secondsSince = time => Math.max(0, (Date.now() + serverAheadMs - new Date(time)) / 1000);
+
+/** The seconds until a time, by the clock of the node. */
+export const secondsUntil = time => Math.max(0, (new Date(time) - Date.now() - serverAheadMs) / 1000);
 
 export const since = time => duration(secondsSince(time));
 

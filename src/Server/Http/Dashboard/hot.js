@@ -1,32 +1,73 @@
-// The keys that are read most, and the nodes that hold them.
+// The keys that are read or written most, and the nodes that hold them.
 
 import { html } from './vendor.js';
 import { useFeed } from './feeds.js';
-import { count, rate } from './format.js';
+import { collectionOf, count, rate, typeAndLength } from './format.js';
+import { databaseOf, link, nameInDatabase } from './names.js';
 
 const maxColumns = 16; // with more nodes, a bar replaces the cells
 
-/** The hottest keys with one cell for each node. */
-export function HotKeys({ cluster, limit }) {
-  const { value: hot, error } = useFeed(`/v1/hot?limit=${limit}`, 5_000);
+const useHotKeys = () => useFeed('/v1/hot?limit=100', 5_000);
+
+const queueTypes = ['list', 'zset', 'stream']; // in the order in which they are shown
+
+/** A link to a key, with its database. */
+export const KeyLink = ({ name }) => html`
+  <a href=${link({ key: name })} title=${name}>${nameInDatabase(name)}</a>
+  ${databaseOf(name) > 0 && html` <small class="soft">db ${databaseOf(name)}</small>`}`;
+
+/** The hot keys that can be queues: the lists first, and of each type the longest first. */
+export function BusyQueues({ limit }) {
+  const { value: hot } = useHotKeys();
+  const queues = (hot?.keys ?? [])
+    .map(key => ({ ...key, ...collectionOf(key.contentType) }))
+    .filter(({ type }) => queueTypes.includes(type))
+    .sort((one, other) => queueTypes.indexOf(one.type) - queueTypes.indexOf(other.type) || other.length - one.length);
+  if (queues.length === 0) return null;
+  return html`
+    <section class="card" aria-label="Busy queues">
+      <h2>Busy queues</h2>
+      <p class="hint">The lists, sorted sets and streams among the hot keys.</p>
+      <table class="queues">
+        <thead><tr><th>Key</th><th>Type</th><th>Length</th><th>Requests/s</th></tr></thead>
+        <tbody>
+          ${queues.slice(0, limit).map(
+            ({ key, type, length, requestsPerSecond }) => html`
+            <tr key=${key}>
+              <td class="key"><${KeyLink} name=${key} /></td>
+              <td>${type}</td><td>${count(length)}</td><td>${rate(requestsPerSecond)}</td>
+            </tr>`,
+          )}
+        </tbody>
+      </table>
+    </section>`;
+}
+
+/** The hottest keys with one cell for each node. Scripts name many keys that do not exist. */
+export function HotKeys({ cluster, limit, showsMissing }) {
+  const { value: hot, error } = useHotKeys();
   if (!hot) return html`<p class="soft">${error ? error.message : 'Reading …'}</p>`;
-  if (hot.keys.length === 0) return html`<p class="soft">No key was read in the last minute.</p>`;
+  const keys = hot.keys.filter(key => showsMissing || key.contentType).slice(0, limit);
+  if (keys.length === 0) return html`<p class="soft">No key was used in the last minute.</p>`;
   const { masters } = cluster;
   const masterNames = [masters?.primary, masters?.secondary].filter(Boolean);
   const otherNames = cluster.nodes.map(node => node.name).filter(name => !masterNames.includes(name));
   const nodes = [...masterNames, ...otherNames];
-  const highest = hot.keys[0].readsPerSecond;
+  const highest = keys[0].requestsPerSecond;
   return html`
     <table class="hot">
-      <thead class="hidden"><tr><th>Key</th><th>Reads a second</th><th>Nodes that hold it</th></tr></thead>
+      <thead class="hidden">
+        <tr><th>Key</th><th>Type and length</th><th>Requests a second</th><th>Nodes that hold it</th></tr>
+      </thead>
       <tbody>
-        ${hot.keys.map(
-          ({ key, readsPerSecond, nodes: holders }) => html`
+        ${keys.map(
+          ({ key, requestsPerSecond, nodes: holders, ...header }) => html`
           <tr key=${key}>
-            <td class="key"><a href=${`#/keys?key=${encodeURIComponent(key)}`} title=${key}>${key}</a></td>
+            <td class="key"><${KeyLink} name=${key} /></td>
+            <td class="soft type">${header.contentType ? typeAndLength(header) : 'missing'}</td>
             <td class="rate">
-              <meter min="0" max=${highest} value=${readsPerSecond} aria-hidden="true"></meter>
-              ${rate(readsPerSecond)}/s
+              <meter min="0" max=${highest} value=${requestsPerSecond} aria-hidden="true"></meter>
+              ${rate(requestsPerSecond)}/s
             </td>
             <td><${Holders} nodes=${nodes} holders=${holders} masters=${masters} /></td>
           </tr>`,
@@ -60,7 +101,7 @@ function Holders({ nodes, holders, masters }) {
 
 /** A chart of the number of nodes that hold a key, by the key's rank. */
 function Ranks({ cluster }) {
-  const { value: hot } = useFeed('/v1/hot?limit=50', 5_000);
+  const { value: hot } = useHotKeys();
   if (!hot?.ranks.length) return null;
   const highest = Math.max(2, cluster.nodes.length);
   const masters = cluster.masters?.inSync.length ?? 0;
@@ -96,6 +137,6 @@ function Ranks({ cluster }) {
 
 export const HotPage = ({ cluster }) => html`
   <h1>Hot keys</h1>
-  <p class="lead">The reads of the last minute, on all nodes and gateways.</p>
+  <p class="lead">The reads and writes of the last minute, on all nodes and gateways.</p>
   <${Ranks} cluster=${cluster} />
-  <section class="card"><${HotKeys} cluster=${cluster} limit="50" /></section>`;
+  <section class="card"><${HotKeys} cluster=${cluster} limit="50" showsMissing /></section>`;

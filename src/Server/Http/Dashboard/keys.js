@@ -1,26 +1,26 @@
-// The keys as folders, split at slashes.
+// The keys as folders, split at slashes and colons.
 
 import { html, useEffect, useRef, useState } from './vendor.js';
-import { useThrottled } from './feeds.js';
+import { useFeed, useThrottled } from './feeds.js';
 import { getJson } from './api.js';
 import { LiveChanges } from './changes.js';
 import { Failure } from './dialogs.js';
-import { bytes, pagedCollection } from './format.js';
+import { count, duration, secondsUntil, typeAndLength } from './format.js';
+import { databaseOf, folderBelow, folderOf, link, nameInDatabase, prefixOf } from './names.js';
 import { NewKey, Value } from './value.js';
 
 const pageRows = 100;
 const lastInFolder = '\u{10FFFF}'; // sorts after the keys of a folder, so the next page begins behind it
 
-const link = parameters => `#/keys?${new URLSearchParams(parameters)}`;
-
 export function KeysPage({ parameters, canWrite }) {
   const key = parameters.get('key');
-  const folderOfKey = key ? key.slice(0, key.lastIndexOf('/') + 1) : '';
-  const prefix = parameters.get('prefix') ?? folderOfKey;
+  const prefix = parameters.get('prefix') ?? folderOf(key ?? '');
+  const database = databaseOf(prefix);
   const [isLive, setLive] = useState(false);
   const [list, refresh, more] = useList(prefix);
   const refreshSoon = useThrottled(refresh);
-  const isEmpty = list.rows?.length === 0 && !list.error;
+  const rows = list.rows?.filter(row => databaseOf(row.key) === database);
+  const isEmpty = rows?.length === 0 && !list.error;
   const isOpen = key !== null || parameters.has('new');
 
   const onCreated = created => {
@@ -39,9 +39,10 @@ export function KeysPage({ parameters, canWrite }) {
     <h1>Keys</h1>
     <${Path} prefix=${prefix} />
     <div class="tools">
-      <label class="search">Prefix <input type="search" value=${prefix} placeholder="all keys"
+      <${Databases} chosen=${database} />
+      <label class="search">Prefix <input type="search" value=${nameInDatabase(prefix)} placeholder="all keys"
         spellcheck=${false} autocapitalize="off"
-        onInput=${event => location.replace(link({ prefix: event.target.value }))} /></label>
+        onInput=${event => location.replace(link({ prefix: prefixOf(database) + event.target.value }))} /></label>
       <label class="switch"><input type="checkbox" checked=${isLive}
         onChange=${event => setLive(event.target.checked)} /> Live changes</label>
       ${canWrite && html`<a class="button" href=${link({ prefix, new: '' })}>New key</a>`}
@@ -49,9 +50,9 @@ export function KeysPage({ parameters, canWrite }) {
     <div class="row browser ${isOpen ? 'open' : ''}">
       <section class="card" aria-label="Keys">
         <${Failure} error=${list.error} />
-        ${isEmpty && html`<p class="soft">${prefix ? `No key begins with ${prefix}` : 'There are no keys yet.'}</p>`}
+        ${isEmpty && html`<p class="soft">${emptyText(nameInDatabase(prefix))}</p>`}
         <ul class="keys">
-          ${list.rows?.map(row => listItem(row, prefix, key))}
+          ${rows?.map(row => listItem(row, prefix, key))}
         </ul>
         ${list.next && html`<button onClick=${more}>Show more</button>`}
       </section>
@@ -66,6 +67,23 @@ export function KeysPage({ parameters, canWrite }) {
     </div>`;
 }
 
+const emptyText = prefix => (prefix ? `No key begins with ${prefix}` : 'This database has no keys.');
+
+// The choice of a database. It is hidden if there is none, or if the access token may not count keys.
+function Databases({ chosen }) {
+  const { value } = useFeed('/v1/databases', 5_000);
+  const databases = [...(value?.keys ?? []).entries()].filter(([number, keys]) => keys > 0 || number === chosen);
+  if (databases.every(([number]) => number === 0)) return null;
+  return html`
+    <label class="choice">Database <select value=${chosen}
+      onChange=${event => location.assign(link({ prefix: prefixOf(event.target.value) }))}>
+      ${databases.map(
+        ([number, keys]) => html`
+        <option value=${number}>${number} (${count(keys)} ${keys === 1 ? 'key' : 'keys'})</option>`,
+      )}
+    </select></label>`;
+}
+
 function listItem(row, prefix, openKey) {
   if (row.folder !== undefined) {
     return html`
@@ -78,22 +96,23 @@ function listItem(row, prefix, openKey) {
       <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, prefix })}>
         ${nameOf(row.key, prefix)}
       </a>
-      <small>${pagedCollection(row.contentType) ?? bytes(row.size)}</small>
+      <small>${typeAndLength(row)}${row.expiresAt && `, expires in ${duration(secondsUntil(row.expiresAt))}`}</small>
     </li>`;
 }
 
 // The folders above the prefix, as links.
 function Path({ prefix }) {
-  const folders = prefix.split('/').slice(0, -1);
-  const linkTo = index => link({ prefix: `${folders.slice(0, index + 1).join('/')}/` });
+  const root = prefixOf(databaseOf(prefix));
+  const folders = nameInDatabase(prefix).match(/[^/:]*[/:]/g) ?? [];
+  const linkTo = index => link({ prefix: root + folders.slice(0, index + 1).join('') });
   return html`
     <nav class="path" aria-label="Folder">
-      <a href="#/keys">All keys</a>
-      ${folders.map((folder, index) => html` / <a href=${linkTo(index)}>${folder || '(empty name)'}</a>`)}
+      <a href=${link({ prefix: root })}>${root ? `Database ${databaseOf(root)}` : 'All keys'}</a>
+      ${folders.map((folder, index) => html` › <a href=${linkTo(index)}>${folder}</a>`)}
     </nav>`;
 }
 
-const nameOf = (text, prefix) => text.slice(prefix.lastIndexOf('/') + 1) || '(empty name)';
+const nameOf = (text, prefix) => text.slice(folderOf(prefix).length) || '(empty name)';
 
 // Returns the rows below a prefix, a function that reads them again, and a function that reads more.
 function useList(prefix) {
@@ -127,8 +146,7 @@ async function readFolder(prefix, rows, after) {
     const page = await getJson(`/v1/kv?${query}`);
     id ??= page.id;
     for (const entry of page.keys) {
-      const slash = entry.key.indexOf('/', prefix.length);
-      const folder = slash < 0 ? undefined : entry.key.slice(0, slash + 1);
+      const folder = folderBelow(prefix, entry.key);
       if (folder === undefined || rows.at(-1)?.folder !== folder) rows.push({ ...entry, folder });
     }
 

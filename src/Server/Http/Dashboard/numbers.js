@@ -2,22 +2,28 @@
 
 import { html, Plot, useEffect, useRef, useState } from './vendor.js';
 import { samples } from './feeds.js';
-import { exactTime, milliseconds, percent, rate } from './format.js';
+import { count, exactTime, milliseconds, percent, rate } from './format.js';
 
+// A measure with `applies` is shown only if that is true for some sample.
+const isKnown = value => value !== null;
+const isSome = share => share >= 0.01;
 const measures = [
-  { of: 'reads', text: 'reads a second', format: rate },
-  { of: 'hitShare', text: 'answered by the node that was asked', format: percent, highest: 1 },
-  { of: 'readP99Ms', text: '99th percentile of reads, slowest node', format: milliseconds },
   { of: 'writes', text: 'writes a second', format: rate },
+  { of: 'writeP99Ms', text: '99th percentile of writes, slowest node', format: milliseconds, applies: isKnown },
+  { of: 'blocked', text: 'blocked Redis clients', format: count, applies: isKnown },
+  { of: 'reads', text: 'reads a second', format: rate },
+  { of: 'readP99Ms', text: '99th percentile of reads, slowest node', format: milliseconds, applies: isKnown },
+  { of: 'hitShare', text: 'answered by the node that was asked', format: percent, highest: 1, applies: isSome },
 ];
 
-/** Four charts. If the pointer is over one of them, all show their values at that time. */
+/** Charts. If the pointer is over one of them, all show their values at that time. */
 export function Numbers() {
   const [pointed, setPointed] = useState(null);
   const shown = samples[pointed] ?? samples.at(-1);
+  const applying = measures.filter(({ of, applies }) => !applies || samples.some(sample => applies(sample[of])));
   return html`
     <section class="card numbers" aria-label="Numbers">
-      ${measures.map(
+      ${applying.map(
         ({ of, text, format, highest }) => html`
         <div class="number" key=${of}>
           <div><strong>${format(shown?.[of])}</strong><small>${text}</small></div>

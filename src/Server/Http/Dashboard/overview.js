@@ -3,10 +3,10 @@
 import { html } from './vendor.js';
 import { processesOf, useFeed } from './feeds.js';
 import { NewestEvents } from './events.js';
-import { HotKeys } from './hot.js';
+import { BusyQueues, HotKeys, KeyLink } from './hot.js';
 import { ClusterMap } from './map.js';
 import { Numbers } from './numbers.js';
-import { bytes, count, milliseconds, rate } from './format.js';
+import { bytes, count, exactTime, milliseconds, rate } from './format.js';
 import { isSlow, situationOf } from './situation.js';
 
 export function Overview({ cluster, stats }) {
@@ -21,6 +21,7 @@ export function Overview({ cluster, stats }) {
       cluster.warnings.length > 0 &&
       html`<ul class="warnings">${cluster.warnings.map(warning => html`<li key=${warning}>${warning}</li>`)}</ul>`
     }
+    <div class="row redis"><${BusyQueues} limit=${5} /><${SlowCommands} stats=${stats} /></div>
     <div class="row">
       <section class="card">
         <h2>Cluster</h2>
@@ -36,12 +37,38 @@ export function Overview({ cluster, stats }) {
     <div class="row">
       <section class="card">
         <h2><a href="#/hot">Hot keys</a></h2>
-        <p class="hint">The more often a key is read, the more nodes hold it.</p>
+        <p class="hint">The keys with the most reads and writes, and the nodes that hold them.</p>
         <${HotKeys} cluster=${cluster} limit="8" />
       </section>
       <${Numbers} />
     </div>
     <${Nodes} cluster=${cluster} stats=${stats} />`;
+}
+
+function SlowCommands({ stats }) {
+  const commands = (stats?.processes ?? [])
+    .flatMap(process => process.redis?.slowCommands ?? [])
+    .sort((one, other) => new Date(other.time) - new Date(one.time));
+  if (commands.length === 0) return null;
+  return html`
+    <section class="card" aria-label="Slow commands">
+      <h2>Slow commands</h2>
+      <p class="hint">The latest of SLOWLOG, from all nodes and gateways.</p>
+      <table class="slow">
+        <thead><tr><th>Time</th><th>Command</th><th>Key</th><th>Took</th></tr></thead>
+        <tbody>
+          ${commands.slice(0, 5).map(
+            command => html`
+            <tr>
+              <td class="soft">${exactTime(command.time)}</td>
+              <td>${command.name.toUpperCase()}</td>
+              <td class="key">${command.key && html`<${KeyLink} name=${command.key} />`}</td>
+              <td>${milliseconds(command.milliseconds)}</td>
+            </tr>`,
+          )}
+        </tbody>
+      </table>
+    </section>`;
 }
 
 // A dashboard with TLS links to no dashboard without it. An access token typed there could be intercepted.
@@ -61,8 +88,8 @@ function Nodes({ cluster, stats }) {
       <h2>Nodes and gateways</h2>
       <table class="nodes">
         <thead><tr>
-          <th>Name</th><th>Role</th><th>Reads/s</th><th>Writes/s</th><th>Read P99</th><th>Traffic/s</th>
-          <th>Connections</th><th>Fsync P99</th><th>Disk free</th><th>Keys</th><th>Version</th>
+          <th>Name</th><th>Role</th><th>Reads/s</th><th>Writes/s</th><th>Read P99</th><th>Write P99</th>
+          <th>Traffic/s</th><th>Connections</th><th>Fsync P99</th><th>Disk free</th><th>Keys</th><th>Version</th>
         </tr></thead>
         <tbody>
           ${rows.map(({ name, id = name, role, reachable, keys, url, version }) => {
@@ -75,6 +102,7 @@ function Nodes({ cluster, stats }) {
                 <td>${rate(process?.readsPerSecond)}</td>
                 <td>${rate(process?.writesPerSecond)}</td>
                 <td>${milliseconds(process?.readP99Ms)}</td>
+                <td>${milliseconds(process?.writeP99Ms)}</td>
                 <td>${bytes(process?.bytesPerSecond)}</td>
                 <td>${count(process?.connections)}</td>
                 <td class=${isSlow(process) ? 'warning' : ''}>${milliseconds(process?.disk?.fsyncP99Ms)}</td>

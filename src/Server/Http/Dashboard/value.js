@@ -4,8 +4,10 @@ import { html, useEffect, useRef, useState } from './vendor.js';
 import { ApiError, send, write } from './api.js';
 import { follow } from './changes.js';
 import { ask, Failure } from './dialogs.js';
+import { Elements } from './elements.js';
 import { useThrottled } from './feeds.js';
-import { bytes, duration, pagedCollection } from './format.js';
+import { bytes, collectionOf, duration, typeAndLength } from './format.js';
+import { nameInDatabase } from './names.js';
 
 const shownBytes = 256 * 1024; // longer values are shown in part, and cannot be edited here
 const hexBytes = 1024;
@@ -21,9 +23,8 @@ function pathOf(key) {
 }
 
 async function read(key) {
-  // Prefers JSON, so that the node sends a Redis hash in that form.
   const get = headers =>
-    send(pathOf(key), { headers: { Accept: 'application/json, */*', ...headers } }).catch(error => {
+    send(pathOf(key), { headers }).catch(error => {
       if (error.type !== 'paged-key') throw error;
       return send(pathOf(key), { method: 'HEAD', headers }); // its media type has its type and length
     });
@@ -199,7 +200,7 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
     }
     if (!exists) return null;
     return html`
-      <${Content} value=${value} />
+      <${collectionOf(value.type) ? Elements : Content} name=${name} version=${value.etag} value=${value} />
       <p class="buttons">
         ${canWrite && isEditable(value) && html`<button class="main" onClick=${edit}>Edit</button>`}
         ${canWrite && html` <button onClick=${remove}>Delete</button>`}
@@ -207,7 +208,7 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
   };
   return html`
     <section class="card value" aria-label="Value">
-      <h2 class="key">${name}</h2>
+      <h2 class="key">${nameInDatabase(name)}</h2>
       ${exists && html`<p class="hint">${describe(value)}</p>`}
       ${isGone ? html`<p role="alert">This key does not exist.</p>` : html`<${Failure} error=${error} />`}
       ${value?.isStale && html`<p class="failure" role="status">No master answers. This cached entry may be old.</p>`}
@@ -217,13 +218,13 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
 }
 
 function isEditable({ text, size, type }) {
-  return text !== null && size <= shownBytes && !type.startsWith('application/vnd.diststore.');
+  return text !== null && size <= shownBytes && !collectionOf(type);
 }
 
 function describe({ type, size, etag, expiresIn }) {
   const version = etag?.replaceAll('"', '') ?? 'none';
   const expiry = expiresIn === null ? '' : `, expires in ${duration(expiresIn)}`;
-  const content = pagedCollection(type) ?? `${type || 'no type'}, ${bytes(size)}`;
+  const content = collectionOf(type) ? typeAndLength({ contentType: type }) : `${type || 'no type'}, ${bytes(size)}`;
   return `${content}, version ${version}${expiry}`;
 }
 
@@ -298,7 +299,6 @@ function Content({ value: { data, text, type, size } }) {
     return () => URL.revokeObjectURL(url);
   }, [data]);
   const noteIfCut = shown => size > shown && html`<p class="soft">The first ${bytes(shown)} of ${bytes(size)}.</p>`;
-  if (pagedCollection(type)) return html`<p class="soft">Only Redis commands can read a collection of this size.</p>`;
   if (isImage) return image && html`<img src=${image} alt="The value" />`;
   if (text === null) return html`<pre class="hex">${hex(data)}</pre>${noteIfCut(hexBytes)}`;
   return html`<pre tabindex="0">${size === 0 ? '(empty)' : pretty(text, type)}</pre>${noteIfCut(data.length)}`;

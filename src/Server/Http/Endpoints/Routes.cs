@@ -45,6 +45,10 @@ internal static class Routes
         oneKey.MapMethods("/get/{**key}", GetOrHead, plain.GetAsync);
         oneKey.MapMethods("/getlocal/{**key}", GetOrHead, plain.GetLocalAsync);
 
+        // Not counted. Otherwise the dashboard would make the key that it shows a hot key.
+        RedisRoutes redis = Create<RedisRoutes>(reads);
+        reads.MapMethods("/v1/elements/{**key}", GetOrHead, redis.ShowElementsAsync).WithKeys(KeySource.Path);
+
         RouteGroupBuilder manyKeys = reads.MapGroup("").WithKeys(KeySource.Handler);
         manyKeys.MapMethods("/v1/kv", GetOrHead, Create<ListRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
         manyKeys.MapPost("/v1/read", Create<MultiGetRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
@@ -61,6 +65,7 @@ internal static class Routes
         StatsRoutes stats = Create<StatsRoutes>(reads);
         reads.MapMethods("/v1/activity", GetOrHead, stats.ShowStatsAsync);
         reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);
+        reads.MapMethods("/v1/databases", GetOrHead, redis.ShowDatabasesAsync);
         reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
     }
 

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// <c>GET /v1/activity</c> and <c>/v1/hot</c>: the current statistics of the cluster, and its most read keys.
+/// <c>GET /v1/activity</c> and <c>/v1/hot</c>: the current statistics of the cluster, and its most used keys.
 /// </summary>
 internal sealed class StatsRoutes(IClusterStats cluster)
 {
@@ -67,7 +67,8 @@ internal sealed class StatsRoutes(IClusterStats cluster)
             member.Sync is { } sync ? Rounded(sync) : null,
             member.Disk is { } disk
                 ? new DiskBody(ToMilliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes)
-                : null
+                : null,
+            member.Stats.Commands
         );
 
     private static SyncEstimate Rounded(SyncEstimate sync) =>
@@ -75,13 +76,26 @@ internal sealed class StatsRoutes(IClusterStats cluster)
 
     private static byte[] HotKeysToJson(HotKeys hot, int limit)
     {
-        IEnumerable<HotKey> keys = hot
-            .Keys.Take(limit)
-            .Select(static key => key with { ReadsPerSecond = RoundRate(key.ReadsPerSecond) });
+        IEnumerable<HotKeyBody> keys = hot.Keys.Take(limit).Select(ToBody);
         IEnumerable<RankHolders> ranks = hot.Ranks.Select(RoundAverage);
-        var response = new HotKeysResponse(hot.Node, HotKeys.WindowSeconds, RoundRate(hot.ReadsPerSecond), keys, ranks);
+        var response = new HotKeysResponse(
+            hot.Node,
+            HotKeys.WindowSeconds,
+            RoundRate(hot.RequestsPerSecond),
+            keys,
+            ranks
+        );
         return JsonText.Serialize(response);
     }
+
+    private static HotKeyBody ToBody(HotKey key) =>
+        new(
+            key.Key,
+            RoundRate(key.RequestsPerSecond),
+            key.Nodes,
+            key.Header is null ? null : KnownHeaders.MediaTypeOf(key.Header.Format),
+            key.Header?.ValueBytes
+        );
 
     // RankHolders.Nodes is an average: the number of nodes that hold a key, over the keys in a range of popularity.
     private static RankHolders RoundAverage(RankHolders holders) =>

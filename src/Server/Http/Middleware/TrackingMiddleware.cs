@@ -81,8 +81,8 @@ internal sealed class TrackingMiddleware(
         if (weight > 0)
         {
             bool isAnswered = isSuccess || status == StatusCodes.Status404NotFound;
-            string? readKey = !isWrite && isAnswered ? RequestAccess.KeyInPath(context) : null;
-            stats.AddSample(isWrite, readKey, weight, duration);
+            string? key = isAnswered ? RequestAccess.KeyInPath(context) : null;
+            stats.AddSample(isWrite, key is null ? [] : [key], weight, duration);
         }
     }
 }

@@ -110,7 +110,7 @@ internal sealed record ApiProblem(
         return new(
             StatusCodes.Status409Conflict,
             ProblemType.PagedKey,
-            $"the key '{key}' is a Redis collection in pages; read it with Redis commands, or save it with a backup"
+            $"the key '{key}' is a Redis collection in pages; read it at /v1/elements, or save it with a backup"
         );
     }
 

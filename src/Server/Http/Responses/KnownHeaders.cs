@@ -67,7 +67,8 @@ internal static partial class KnownHeaders
         }
 
         string type = CollectionPrefix + CollectionValues.NameOf(CollectionValues.KindOf(format));
-        return format.Tree is null ? type : $"{type}; length={format.Length}; tree={format.Tree}";
+        string tree = format.Tree is null ? "" : $"; tree={format.Tree}";
+        return $"{type}; length={format.Length}{tree}";
     }
 
     /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>

@@ -1,11 +1,9 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Redis.Types;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Routing;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
-using Microsoft.Net.Http.Headers;
 
 namespace Diststore.Server.Http.Responses;
 
@@ -58,14 +56,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
             return Problems.WriteAsync(context, paged with { Read = result });
         }
 
-        string mediaType = KnownHeaders.MediaTypeOf(entry.Format);
-        byte[]? json = ToJsonIfAccepted(context, entry);
-        if (json is not null)
-        {
-            body = json;
-            mediaType = $"{mediaType}+json";
-        }
-        else if (request.Headers.Range.Count > 0 && request.IsGet())
+        if (request.Headers.Range.Count > 0 && request.IsGet())
         {
             bool isSatisfiable = ByteRange.TryApply(request.Headers, entry, context.Response, ref body);
             if (!isSatisfiable)
@@ -75,8 +66,8 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         }
 
         IHeaderDictionary headers = context.Response.Headers;
-        headers.ContentType = mediaType;
-        headers.AcceptRanges = json is null ? KnownHeaders.Bytes : default(StringValues);
+        headers.ContentType = KnownHeaders.MediaTypeOf(entry.Format);
+        headers.AcceptRanges = KnownHeaders.Bytes;
         ResponseWriter.SetSandboxHeaders(headers);
         SetReadHeaders(context, result);
         return ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: false);
@@ -95,28 +86,6 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     {
         ReadResult result = await read;
         await WriteResultAsync(context, result);
-    }
-
-    // Returns the value as JSON, if the value is a Redis collection and the client accepts JSON. Returns null if the
-    // stored bytes must be sent instead: the client does not accept JSON, the value is not a collection, or the
-    // collection is malformed. For every collection, also sets the header Vary, because the response depends on Accept.
-    private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
-    {
-        ValueKind kind = CollectionValues.KindOf(entry.Format);
-        if (kind == ValueKind.String)
-        {
-            return null;
-        }
-
-        context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);
-        IList<MediaTypeHeaderValue> accepted = context.Request.GetTypedHeaders().Accept;
-        return accepted.Any(AcceptsJson) ? CollectionValues.ToJson(kind, entry.Value!) : null;
-    }
-
-    private static bool AcceptsJson(MediaTypeHeaderValue type)
-    {
-        bool isJson = type.SubType == "json" || type.Suffix == "json";
-        return isJson && type.Quality != 0;
     }
 
     private void SetReadHeaders(HttpContext context, in ReadResult result)

@@ -15,6 +15,7 @@ namespace Diststore.Server.Http.Responses;
 [JsonSerializable(typeof(StatsResponse))]
 [JsonSerializable(typeof(ClusterResponse))]
 [JsonSerializable(typeof(CountResponse))]
+[JsonSerializable(typeof(DatabasesResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
 [JsonSerializable(typeof(EventList))]
 [JsonSerializable(typeof(HotKeysResponse))]
@@ -26,6 +27,8 @@ internal sealed partial class ResponseBodies : JsonSerializerContext;
 internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix);
 
 internal sealed record CountResponse(long Count, long Bytes, string? Next);
+
+internal sealed record DatabasesResponse(long[] Keys);
 
 internal sealed record DeleteResponse(long Deleted, bool More);
 
@@ -90,7 +93,8 @@ internal sealed record ProcessBody(
     double? WriteP99Ms,
     int Connections,
     SyncEstimate? Sync,
-    DiskBody? Disk
+    DiskBody? Disk,
+    CommandStats? Redis
 );
 
 internal sealed record DiskBody(double? FsyncP99Ms, long? FreeBytes, long? SizeBytes);
@@ -98,7 +102,9 @@ internal sealed record DiskBody(double? FsyncP99Ms, long? FreeBytes, long? SizeB
 internal sealed record HotKeysResponse(
     string Node,
     double Seconds,
-    double ReadsPerSecond,
-    IEnumerable<HotKey> Keys,
+    double RequestsPerSecond,
+    IEnumerable<HotKeyBody> Keys,
     IEnumerable<RankHolders> Ranks
 );
+
+internal sealed record HotKeyBody(string Key, double RequestsPerSecond, string[] Nodes, string? ContentType, int? Size);

@@ -9,12 +9,7 @@ namespace Diststore.Server.Redis.Cluster;
 /// </summary>
 /// <param name="sender">Sends the pipelines of all clients.</param>
 /// <param name="clientGone">Cancelled when the client has gone.</param>
-/// <param name="onSlow">Called with each command that was slow at the primary.</param>
-internal sealed class ClientPipelines(
-    PipelineSender sender,
-    Action<ClientCommand, TimeSpan> onSlow,
-    CancellationToken clientGone
-)
+internal sealed class ClientPipelines(PipelineSender sender, CancellationToken clientGone)
 {
     // After a command that took longer at the primary, the client's next pipeline waits there behind the faster
     // clients.
@@ -39,13 +34,13 @@ internal sealed class ClientPipelines(
             // reset. Otherwise a client with quick queries could count as slow forever.
             TimeSpan costOfFailure =
                 _queryCost == CommandLimits.Normal.Time ? TimeSpan.Zero : CommandLimits.Normal.Time;
-            _queryCost = ReportCost(pipeline, outcome) ?? costOfFailure;
+            _queryCost = CostOf(outcome) ?? costOfFailure;
         }
         else
         {
             outcome = await sender.WriteAsync(pipeline, _inDoubt, _writeCost, clientGone);
             _inDoubt = outcome.InDoubt;
-            _writeCost = ReportCost(pipeline, outcome) ?? _writeCost;
+            _writeCost = CostOf(outcome) ?? _writeCost;
         }
 
         return outcome;
@@ -56,7 +51,7 @@ internal sealed class ClientPipelines(
     {
         PipelineOutcome outcome = await sender.SendLargeAsync(command, _inDoubt);
         _inDoubt = command.IsQuery ? _inDoubt : outcome.InDoubt;
-        ReportCost([command], outcome);
+
         return outcome;
     }
 
@@ -76,23 +71,9 @@ internal sealed class ClientPipelines(
     }
 
     // Returns the time of the pipeline's slow commands; null if it has no result.
-    private TimeSpan? ReportCost(Command[] pipeline, PipelineOutcome outcome)
-    {
-        if (outcome.Result?.Results is not { } results)
-        {
-            return null;
-        }
-
-        TimeSpan cost = TimeSpan.Zero;
-        for (int i = 0; i < results.Length; i++)
-        {
-            if (results[i].Time > SlowCommandTime && pipeline[i] is ClientCommand command)
-            {
-                cost += results[i].Time;
-                onSlow(command, results[i].Time);
-            }
-        }
-
-        return cost;
-    }
+    private static TimeSpan? CostOf(PipelineOutcome outcome) =>
+        outcome
+            .Result?.Results.Select(static result => result.Time)
+            .Where(static time => time > SlowCommandTime)
+            .Aggregate(TimeSpan.Zero, static (sum, time) => sum + time);
 }

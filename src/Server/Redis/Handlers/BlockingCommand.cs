@@ -87,6 +87,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         try
         {
             await earlierRetry.WaitAsync(MaxWaitForEarlierRetry, Time).IgnoreFailure();
+            session.ReceivedAt = Time.GetTimestamp(); // no wait counts as latency
             do
             {
                 waiter.BeginAttempt();
@@ -159,7 +160,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         Services.Tracker.PollForWaiters();
         Task wakeUp = _failure is null ? waiter.WakeUp : Task.Delay(ClusterCalls.RetryPause, Time);
         _isConnected = await session.Client.WaitAsync(wakeUp) && !session.Peer.Gone.IsCancellationRequested;
-        session.ReceivedAt = Time.GetTimestamp(); // the wait does not count as latency
+        session.ReceivedAt = Time.GetTimestamp();
         _failure ??= waiter.Failure;
         return _isConnected && !waiter.HasEnded;
     }

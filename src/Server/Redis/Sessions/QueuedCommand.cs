@@ -44,6 +44,9 @@ internal sealed class QueuedCommand(RespRequest request, CommandSpec? spec)
 
     public Failure? Failure { get; set; }
 
+    /// <summary>The time from its arrival to its reply, without the time for which it was blocked.</summary>
+    public TimeSpan Duration { get; set; }
+
     /// <summary>True if it has failed a check, and so has never begun.</summary>
     public bool IsRefused { get; set; }
 

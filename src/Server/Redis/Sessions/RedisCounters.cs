@@ -18,10 +18,8 @@ internal sealed class CommandCounts
 /// <summary>Counts the commands and bytes of this process, for INFO and the metrics. Thread-safe.</summary>
 internal sealed class RedisCounters(TimeProvider time)
 {
-    // Reading the clock would slow GET down. So after its first calls, only a sample of a command's calls is timed. The
-    // interval is a prime, or the sample could always meet the same position in the pipelines.
-    private const int FullyTimedCalls = 1000;
-    private const int CallsPerSample = 17;
+    // Measuring the rate reads the clock, which would slow GET down.
+    private const int CallsPerMeasurement = 16;
 
     private readonly Lock _lock = new(); // guards the writes of the next three fields
     private long _measuredAt = time.GetTimestamp();
@@ -70,7 +68,7 @@ internal sealed class RedisCounters(TimeProvider time)
         }
     }
 
-    public void OnFinished(QueuedCommand command, long receivedAt)
+    public void OnFinished(QueuedCommand command)
     {
         if (command.Failure is { } failure)
         {
@@ -84,12 +82,12 @@ internal sealed class RedisCounters(TimeProvider time)
 
         CommandCounts counts = Commands.GetOrAdd(command.Spec.Name, static _ => new());
         long calls = Interlocked.Increment(ref command.Failure is null ? ref counts.Successes : ref counts.Errors);
-        if (calls <= FullyTimedCalls || calls % CallsPerSample == 0)
+        if (calls % CallsPerMeasurement == 1)
         {
-            int weight = calls <= FullyTimedCalls ? 1 : CallsPerSample;
-            Add(ref counts.Ticks, weight * time.GetElapsedTime(receivedAt).Ticks);
             MeasureCallsPerSecond();
         }
+
+        Add(ref counts.Ticks, command.Duration.Ticks);
 
         Add(ref counts.Refused, command.IsRefused ? 1 : 0);
         if (command.Result is { } result)

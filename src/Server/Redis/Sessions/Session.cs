@@ -25,11 +25,7 @@ internal sealed class Session
         Id = services.NextSessionId();
         ConnectedAt = services.Cluster.Time.GetTimestamp();
         ReceivedAt = ConnectedAt;
-        Pipelines = new ClientPipelines(
-            services.Sender,
-            (command, time) => services.SlowLog.OnEvaluated(this, command, time),
-            peer.Gone
-        );
+        Pipelines = new ClientPipelines(services.Sender, peer.Gone);
         LogIn(client.Authenticate("default", token: null)!);
         RequiresToken = User.Rights == Rights.None;
     }
@@ -54,6 +50,9 @@ internal sealed class Session
 
     /// <summary>The timestamp of the last input, from which the latency of commands counts.</summary>
     public long ReceivedAt { get; set; }
+
+    /// <summary>The last <see cref="ReceivedAt"/> that has an entry in the slow log.</summary>
+    public long? SlowInputAt { get; set; }
 
     public User User { get; private set; }
 

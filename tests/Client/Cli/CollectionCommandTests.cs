@@ -1,0 +1,109 @@
+using System.Net;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+
+namespace Diststore.Client.Tests.Cli;
+
+/// <summary>The data of Redis clients, as HTTP and the command line show it.</summary>
+public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
+{
+    private const int Jobs = 2500;
+
+    private readonly HttpClient _http = new();
+    private DiststoreTestNode _node = null!;
+    private Wire _redis = null!;
+
+    public async Task InitializeAsync()
+    {
+        _node = await DiststoreTestNode.StartWithRedisAsync();
+        _redis = await Wire.ConnectAsync(_node.RedisPort);
+        await _redis.SendAsync(
+            $"RPUSH jobs {string.Join(' ', Enumerable.Range(0, Jobs))}",
+            "HSET hash name \u00c3\u009c\t",
+            "SADD set \u00ff",
+            "ZADD zset inf b 0.5 a",
+            "XADD stream 1-1 f v",
+            "XADD stream 2-1 g w",
+            "XGROUP CREATE stream mail 0",
+            "XREADGROUP GROUP mail ann COUNT 1 STREAMS stream >",
+            "SET text plain",
+            "SELECT 3",
+            "RPUSH other x"
+        );
+    }
+
+    public Task DisposeAsync() => _node.DisposeAsync().AsTask();
+
+    public void Dispose()
+    {
+        _http.Dispose();
+        _redis.Dispose();
+    }
+
+    [Theory]
+    [InlineData("elements/jobs?offset=1200&limit=2", 200, """2500,"offset":1200,"elements":[["1200"],["1201"]]}""")]
+    [InlineData("elements/jobs?offset=-1", 200, """2499,"elements":[["2499"]]}""")]
+    [InlineData("elements/jobs?offset=-9223372036854775808&limit=1", 200, """0,"elements":[["0"]]}""")]
+    [InlineData("elements/jobs?offset=9223372036854775807", 200, """2500,"elements":[]}""")]
+    [InlineData("elements/hash", 200, """[["name","Ü\t"]]""")]
+    [InlineData("elements/set", 200, """[[{"base64":"/w=="}]]""")]
+    [InlineData("elements/zset", 200, """[["a","0.5"],["b","inf"]]""")]
+    [InlineData("elements/stream", 200, """:[["mail","1","1","1-1","1"]],"elements":[["1-1","f","v"],["2-1",""")]
+    [InlineData("elements/redis/3/other", 200, """[["x"]]""")]
+    [InlineData("elements/text", 409, "is no collection")]
+    [InlineData("elements/missing", 404, "no such key")]
+    [InlineData("elements/jobs?limit=1001", 400, "limit")]
+    [InlineData("elements/jobs?offset=first", 400, "offset")]
+    [InlineData("databases", 200, "[6,0,0,1,0,")]
+    public async Task A_request_gets_a_page_or_a_reason(string target, int status, string part)
+    {
+        using HttpResponseMessage response = await _http.GetAsync(new Uri(_node.Address, $"/v1/{target}"));
+
+        Assert.Contains(part, await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        Assert.Equal((HttpStatusCode)status, response.StatusCode);
+    }
+
+    [Fact]
+    public async Task The_largest_elements_come_one_by_one()
+    {
+        const int Bytes = 4 << 20;
+        string[] elements = [new('a', Bytes), new('\u0001', Bytes), new('\u00ff', Bytes)];
+        await _redis.SendAsync(elements.Select(static element => $"RPUSH large {element}"));
+
+        string page = await _http.GetStringAsync(new Uri(_node.Address, "/v1/elements/redis/3/large"));
+        CliRun run = await RunAsync("get large --db 3 -o json");
+
+        Assert.InRange(page.Length, Bytes, Bytes + 200);
+        Assert.Equal(("", 3), (run.Error, run.Output.Count('\n')));
+    }
+
+    [Fact]
+    public async Task Get_prints_all_pages() =>
+        Assert.Equal(string.Join('\n', Enumerable.Range(0, Jobs)) + "\n", (await RunAsync("get jobs")).Output);
+
+    [Theory]
+    [InlineData("get hash", "^name\tÜ\\\\t\n$")]
+    [InlineData("get zset -o json", """^\["a","0.5"]\n\["b","inf"]\n$""")]
+    [InlineData("get other --db 3", "^x\n$")]
+    [InlineData("keys jobs -o table", " 2,500  list .* jobs\n$")]
+    [InlineData("keys --db 3", "^other\n$")]
+    [InlineData("keys --db 0", "^hash\njobs\nset\nstream\ntext\nzset\n$")]
+    [InlineData("keys --db 0 --count", "^6\n$")]
+    [InlineData("keys --db 0 --count redis/3", "^0\n$")]
+    public async Task A_command_shows_collections_and_databases(string line, string pattern) =>
+        Assert.Matches(pattern, (await RunAsync(line)).Output);
+
+    [Fact]
+    public async Task Writes_reach_the_chosen_database()
+    {
+        foreach (string line in (string[])["put n 1", "incr n", "touch n --ttl 1h", "delete other"])
+        {
+            Assert.Equal(0, (await RunAsync($"{line} --db 3")).Code);
+        }
+
+        Assert.Equal(["2", ":1", ":0"], await _redis.SendAsync("GET n", "PERSIST n", "EXISTS other"));
+    }
+
+    private Task<CliRun> RunAsync(string line) =>
+        new Surroundings().RunAsync([.. line.Split(' '), "--url", $"{_node.Address}"]);
+}
