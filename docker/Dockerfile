@@ -30,7 +30,7 @@ RUN packaging/notices.sh /programs >THIRD-PARTY-NOTICES
 
 FROM ${RUNTIME_IMAGE}
 # A new volume inherits the owner of the folder where it is mounted.
-RUN install -d -o 1654 -g 1654 /data /secrets /cluster-key
+RUN install -d -o 1654 -g 1654 /data /secrets /cluster-key /monitoring-secrets
 COPY --from=build /programs/ /usr/lib/diststore/
 RUN ln -s /usr/lib/diststore/diststored /usr/lib/diststore/diststore-gateway /usr/lib/diststore/diststore /usr/local/bin/
 COPY --from=build /build/THIRD-PARTY-NOTICES /usr/share/doc/diststore/

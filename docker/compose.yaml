@@ -1,15 +1,26 @@
 # Runs three nodes and a gateway on one machine. README.md in this folder is the guide.
 name: diststore
 
-x-container: &container
-  image: ${DISTSTORE_IMAGE:-diststore:0.3.0}
-  # The service "secrets" builds the image.
-  pull_policy: never
+x-confined: &confined
   init: true
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   tmpfs: [/tmp]
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: "5" }
+
+x-container: &container
+  <<: *confined
+  image: ${DISTSTORE_IMAGE:-diststore:0.3.0}
+  # The service "secrets" builds the image.
+  pull_policy: never
+
+x-monitoring: &monitoring
+  <<: *confined
+  profiles: [monitoring]
+  restart: unless-stopped
 
 x-cluster: &cluster
   Diststore__Cluster__Id: compose
@@ -41,7 +52,7 @@ services:
     command: [make-secrets]
     healthcheck: { disable: true }
     network_mode: none
-    volumes: [secrets:/secrets, cluster-key:/cluster-key]
+    volumes: [secrets:/secrets, cluster-key:/cluster-key, monitoring-secrets:/monitoring-secrets]
 
   silo-1:
     <<: *silo
@@ -111,6 +122,47 @@ services:
     extra_hosts: ["gateway:${DISTSTORE_NETWORK:-172.30.74}.20"]
     volumes: [secrets:/secrets:ro]
     healthcheck: { disable: true }
+    # Otherwise Docker would also write a backup on standard output to its log.
+    logging: { driver: none }
+
+  prometheus:
+    <<: *monitoring
+    image: prom/prometheus:v3.5.0
+    command: [--config.file=/etc/prometheus/prometheus.yaml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.size=2GB]
+    ports: ["127.0.0.1:${DISTSTORE_PROMETHEUS_PORT:-9090}:9090"]
+    volumes:
+      - ./monitoring/prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
+      - ../observability/prometheus/alerts.yaml:/etc/prometheus/alerts.yaml:ro
+      - monitoring-secrets:/secrets:ro
+      - prometheus-data:/prometheus
+    depends_on:
+      gateway: { condition: service_healthy }
+
+  # Reports the lengths of queues. It would read any key for whoever asks, so only Prometheus can reach it.
+  exporter:
+    <<: *monitoring
+    image: oliver006/redis_exporter:v1.77.0
+    command:
+      - --web.listen-address=127.0.0.1:9121
+      - --redis.addr=redis://gateway:6379
+      - --redis.password-file=/secrets/passwords.json
+      - --check-keys=${DISTSTORE_QUEUES:-queue:*,bull:*:wait,rq:queue:*,celery}
+    network_mode: service:prometheus
+    volumes: [monitoring-secrets:/secrets:ro]
+
+  grafana:
+    <<: *monitoring
+    image: grafana/grafana:12.1.1
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /dashboards/diststore.json
+    ports: ["127.0.0.1:${DISTSTORE_GRAFANA_PORT:-3000}:3000"]
+    volumes:
+      - ./monitoring/datasources.yaml:/etc/grafana/provisioning/datasources/diststore.yaml:ro
+      - ../observability/grafana:/dashboards:ro
+      - grafana-data:/var/lib/grafana
 
 networks:
   default:
@@ -126,3 +178,6 @@ volumes:
   silo-1-data:
   silo-2-data:
   silo-3-data:
+  monitoring-secrets:
+  prometheus-data:
+  grafana-data:

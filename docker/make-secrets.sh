@@ -4,7 +4,8 @@
 #   /cluster-key/key        the cluster key; only the nodes mount it
 #   /secrets/gateway-key    the key of the gateway
 #   /secrets/token          an access token with the role admin
-#   /secrets/tokens         its hash, for Security:TokensFile
+#   /secrets/tokens         the hashes of the access tokens, for Security:TokensFile
+#   /monitoring-secrets/    an access token with the role read, for Prometheus and the exporter
 set -euo pipefail
 umask 077
 
@@ -19,13 +20,21 @@ store() {
   sync "${1%/*}"
 }
 
+hash_of() { tr -d '\n' <"$1" | sha256sum | cut -c 1-64; }
+
 [[ -e /cluster-key/key ]] || store /cluster-key/key random
 store /secrets/gateway-key diststored --key-file /cluster-key/key --gateway-key gateway
 
 if [[ ! -e /secrets/tokens ]]; then
   store /secrets/token random
-  hash=$(tr -d '\n' </secrets/token | sha256sum)
-  store /secrets/tokens echo "admin admin ${hash%% *}"
+  store /secrets/tokens echo "admin admin $(hash_of /secrets/token)"
 fi
+
+token=/monitoring-secrets/token
+umask 022 # the monitoring runs as other users
+[[ -e $token ]] || store "$token" random
+store /monitoring-secrets/passwords.json echo "{\"redis://gateway:6379\": \"$(<"$token")\"}"
+umask 077
+store /secrets/tokens printf '%s\nmonitoring read %s\n' "$(grep -v '^monitoring ' /secrets/tokens)" "$(hash_of "$token")"
 
 echo "This prints the access token: docker compose exec -T gateway cat /secrets/token"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the image and tries compose.yaml as the guides say: an import from Redis, "down" and "up" without a variable,
-# tokens, HTTP, the dashboard, and the loss of each node under writes.
+# tokens, HTTP, the dashboard, the monitoring, backup and restore, and the loss of each node under writes.
 #
 #   [SDK_IMAGE=...] [RUNTIME_IMAGE=...] docker/test.sh
 #   DISTSTORE_IMAGE=IMAGE docker/test.sh                    tries an image that exists
@@ -12,6 +12,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 project=diststore-test-$$
 http_port=${DISTSTORE_HTTP_PORT:-8080} redis_port=${DISTSTORE_REDIS_PORT:-6379} other_redis_port=16380
 gateway=http://127.0.0.1:$http_port
+prometheus=http://127.0.0.1:${DISTSTORE_PROMETHEUS_PORT:-9090} grafana=http://127.0.0.1:${DISTSTORE_GRAFANA_PORT:-3000}
 token='' source_pid='' writer_pid=''
 
 step() { echo "== $* (after $SECONDS s)"; }
@@ -53,7 +54,7 @@ clean_up() {
   [[ -z $writer_pid ]] || kill "$writer_pid"
   [[ -z $source_pid ]] || kill "$source_pid"
   ((code == 0)) || compose logs --tail=15
-  compose --progress quiet down --volumes --remove-orphans --timeout 1 || code=1
+  compose --progress quiet --profile monitoring down --volumes --remove-orphans --timeout 1 || code=1
   rm -r "$scratch"
   ((code != 0)) || echo "docker: passed in $SECONDS s"
   exit "$code"
@@ -142,6 +143,45 @@ check_dashboard() {
   await '*silo-3*' http /v1/activity "${browser[@]}"
 }
 
+query() { curl -fsS -m 10 "$prometheus/api/v1/query" --data-urlencode "query=$1"; }
+
+check_monitoring() {
+  step "the profile monitoring"
+  expect 3 redis RPUSH queue:mail a b c
+  quietly --profile monitoring up --wait
+  await '*"value":[[]*,"5"]*' query 'count(up == 1)'
+  await '*"key":"queue:mail"*,"3"]*' query redis_key_size
+  await '*"kind":"write"*' query diststore_redis_command_duration_seconds_count
+  expect '*DiststoreQueueLong*' curl -fsS -m 10 "$prometheus/api/v1/rules"
+  await '*Redis clients*' curl -fsS -m 10 "$grafana/api/dashboards/home"
+  await '*"status":"success"*' curl -fsS -m 10 "$grafana/api/datasources/proxy/uid/prometheus/api/v1/query?query=up"
+  quietly rm --stop --force grafana exporter prometheus
+}
+
+# Runs the commands of README.md that follow a heading, with this script's project.
+follow_guide() { # HEADING
+  local commands
+  commands=$(sed -n "/^## $1\$/,/^\`\`\`\$/p" README.md | grep '^docker compose ')
+  commands=${commands//\$PWD\//}
+  commands=${commands//monday./$scratch/monday.}
+  eval "${commands//docker compose/compose --progress quiet}" </dev/null
+}
+
+check_backup() {
+  step "a backup, and its restore over later data and after the loss of all volumes"
+  if diststore backup /tmp/vanishes 2>"$scratch/refusal"; then fail "a backup went into memory"; fi
+  expect '*in memory*' cat "$scratch/refusal"
+  follow_guide 'Back up'
+  expect OK redis SET greeting later
+  follow_guide Restore
+  expect hello redis GET greeting
+  quietly --profile monitoring down --volumes
+  follow_guide Restore
+  token=$(print_token)
+  expect $'first\nsecond' redis -n 1 LRANGE moved 0 -1
+  await_health
+}
+
 # Appends numbers to a list, and prints those that were acknowledged. Other writes may or may not take effect.
 append_numbers() {
   local number
@@ -191,6 +231,8 @@ check_down_and_up
 check_clients
 check_refusals
 check_dashboard
+check_monitoring
+check_backup
 
 first=$(primary)
 check_loss_of "$first"

@@ -5,10 +5,15 @@ chart=$(dirname "${BASH_SOURCE[0]}")/diststore
 fail() { echo "FAILED: $*" >&2; exit 1; }
 
 helm lint --strict "$chart"
-helm lint --strict "$chart" --values "$chart/values-trial.yaml" --set serviceMonitor.enabled=true,existingSecret=own
+options=serviceMonitor.enabled=true,prometheusRule.enabled=true,networkPolicy.enabled=true,backup.claim=own,existingSecret=own
+helm lint --strict "$chart" --values "$chart/values-trial.yaml" --set "$options"
+helm lint --strict "$chart" --set "$options,restoring=true"
+cmp "$chart/files/alerts.yaml" "$chart/../../../observability/prometheus/alerts.yaml"
 
-manifests=$(helm template diststore "$chart" --set serviceMonitor.enabled=true,existingSecret=own)
-[[ $manifests == *'kind: ServiceMonitor'* ]] || fail "there is no ServiceMonitor"
+manifests=$(helm template diststore "$chart" --set "$options")
+for part in 'kind: '{ServiceMonitor,PrometheusRule,NetworkPolicy,CronJob} 'alert: DiststoreNodeDown' 'value: "4294967296"'; do
+  [[ $manifests == *"$part"* ]] || fail "the manifests lack $part"
+done
 [[ $manifests != *'kind: Secret'* ]] || fail "the chart generates a Secret beside the existing one"
 
 for wrong in replicas=2 replica=3 settings.Cluster:Join=other; do

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the chart in a new namespace of the current kubectl context, and disturbs it under a job queue. Fails if an
-# acknowledged job is lost. Needs helm, kubectl, curl, and three machines that can run the image; five for "scale".
+# acknowledged job is lost. Needs helm, kubectl, curl, openssl, and three machines that can run the image; five for "scale".
 #
 #   [IMAGE=REPOSITORY:TAG] docker/helm/test.sh [STEP...]       without steps: all, in this order
 #
@@ -12,9 +12,11 @@
 #   drain        cordons the primary's machine, and evicts the pod from it
 #   scale        goes to five pods, makes the two new ones the masters, and goes back to three
 #   all-pods     deletes all pods, and prints the time from the last start to the first write
+#   tls          mounts a certificate, and uses the port for HTTPS
+#   restore      makes a backup, deletes the nodes' volumes, and restores it, by the commands of the chart's README.md
 set -euo pipefail
 here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
-all_steps=(test forward primary upgrade secret drain scale all-pods)
+all_steps=(test forward primary upgrade secret drain scale all-pods tls restore)
 (($#)) || set -- "${all_steps[@]}"
 for step in "$@"; do
   [[ " ${all_steps[*]} " == *" $step "* ]] || { echo "usage: docker/helm/test.sh [${all_steps[*]}]" >&2; exit 2; }
@@ -246,9 +248,41 @@ step_all-pods() {
     printf "The first write came %.1f s after the start of the last pod. The target is 15 s.\n", $3 - start }'
 }
 
+step_tls() {
+  openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=diststore -addext subjectAltName=DNS:diststore \
+    -keyout "$work/tls.key" -out "$work/tls.crt" 2>/dev/null
+  k create secret tls my-certificate --cert "$work/tls.crt" --key "$work/tls.key" >/dev/null
+  sed -n 's/^#   //p' "$here/diststore/values.yaml" >"$work/tls.yaml" # the example there
+  release --values "$work/tls.yaml"
+  k exec diststore-0 -- diststore check --wait 1m --url https://diststore:8444 --ca-file /tls/tls.crt
+}
+
+# Runs the commands of the chart's README.md that follow a heading, in this script's namespace.
+follow_guide() { # HEADING
+  local commands
+  commands=$(sed -n "/^## $1\$/,/^\`\`\`\$/p" "$here/diststore/README.md" | grep -E '^(helm|kubectl) ')
+  commands=${commands//kubectl /k }
+  (cd "$here/../.." && eval "${commands//helm upgrade/helm --namespace $namespace upgrade}")
+}
+
+# Jobs after the backup would be lost, so the producer stops first.
+step_restore() {
+  acknowledged >"$work/acknowledged"
+  k delete pod produce >/dev/null
+  follow_guide 'Back up'
+  cli put after-the-backup 1
+  FILE=$(k logs job/first-backup) follow_guide Restore
+  healthy 3
+  if cli get after-the-backup; then fail "the data was not replaced"; fi
+  wait_for "all jobs of the backup" has_all_jobs
+  echo "$(wc -l <"$work/waiting") waiting jobs are restored"
+  start_client produce
+  checked=1
+}
+
 echo "== install"
 kubectl create namespace "$namespace"
-release --values "$here/diststore/values-trial.yaml" --set onePodPerMachine=true \
+release --values "$here/diststore/values-trial.yaml" --set onePodPerMachine=true,networkPolicy.enabled=true \
   --set-string "image.repository=${image%:*},image.tag=${image##*:}"
 echo "Authorization: Bearer $(secret .token | base64 -d)" >"$work/authorization"
 k create configmap jobs --from-file "$here/jobs.sh" >/dev/null

@@ -76,3 +76,59 @@ tests:
             exp_annotations:
               summary: "The data of a is not intact, or differs from the primary's"
               description: "Reads and new backups may lack entries or have wrong ones. Runbook: docs/runbooks/alerts.md#diststorestorediffers"
+
+  - name: errors of Redis clients in a failover, of wrong commands, and at the quota
+    interval: 1m
+    input_series:
+      - series: diststore_redis_errors_total{cluster="main", node="a", code="LOADING"}
+        values: 1x5 500x30
+      - series: diststore_redis_errors_total{cluster="main", node="a", code="WRONGTYPE"}
+        values: 0+60x35
+      - series: diststore_redis_errors_total{cluster="main", node="a", code="OOM"}
+        values: 1x15 2+60x20
+    alert_rule_test:
+      - alertname: DiststoreRedisErrors
+        eval_time: 17m
+      - alertname: DiststoreRedisErrors
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: main, code: OOM, severity: critical}
+            exp_annotations:
+              summary: Redis clients keep getting OOM
+              description: "Runbook: docs/runbooks/alerts.md#diststorerediserrors"
+
+  - name: Redis commands that become slow
+    interval: 1m
+    input_series:
+      - series: diststore_redis_command_duration_seconds_bucket{cluster="main", node="a", le="0.25"}
+        values: 0+100x15 1590+90x20
+      - series: diststore_redis_command_duration_seconds_bucket{cluster="main", node="a", le="1"}
+        values: 0+100x36
+      - series: diststore_redis_command_duration_seconds_bucket{cluster="main", node="a", le="+Inf"}
+        values: 0+100x36
+    alert_rule_test:
+      - alertname: DiststoreRedisSlow
+        eval_time: 15m
+      - alertname: DiststoreRedisSlow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {cluster: main, severity: warning}
+            exp_annotations:
+              summary: One of a hundred Redis commands takes more than 250 ms
+              description: "Runbook: docs/runbooks/alerts.md#diststoreredisslow"
+
+  - name: a queue that drains, and one that does not
+    interval: 1m
+    input_series:
+      - series: redis_key_size{job="diststore-queues", key="queue:mail"}
+        values: 20000x10 0x30
+      - series: redis_key_size{job="diststore-queues", key="queue:video"}
+        values: 20000x40
+    alert_rule_test:
+      - alertname: DiststoreQueueLong
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: diststore-queues, key: "queue:video", severity: warning}
+            exp_annotations:
+              summary: "queue:video has 20000 elements"
+              description: "Runbook: docs/runbooks/alerts.md#diststorequeuelong"

@@ -19,6 +19,35 @@ groups:
           summary: "{{ $value }} nodes or gateways cannot write"
           description: "Clients get errors for their writes. Runbook: docs/runbooks/alerts.md#diststorewritesrefused"
 
+      - alert: DiststoreRedisErrors
+        # The errors of the cluster, not those of a wrong command. A failover causes some for a second.
+        expr: sum by (cluster, code) (rate(diststore_redis_errors_total{code=~"LOADING|UNKNOWN|OOM"}[2m])) > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Redis clients keep getting {{ $labels.code }}"
+          description: "Runbook: docs/runbooks/alerts.md#diststorerediserrors"
+
+      - alert: DiststoreRedisSlow
+        expr: histogram_quantile(0.99, sum by (cluster, le) (rate(diststore_redis_command_duration_seconds_bucket[2m]))) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "One of a hundred Redis commands takes more than 250 ms"
+          description: "Runbook: docs/runbooks/alerts.md#diststoreredisslow"
+
+      - alert: DiststoreQueueLong
+        # An example. It needs redis_exporter with --check-keys, and a limit that suits your queues.
+        expr: redis_key_size{job="diststore-queues"} > 10000
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.key }} has {{ $value }} elements"
+          description: "Runbook: docs/runbooks/alerts.md#diststorequeuelong"
+
       - alert: DiststoreNodeDown
         expr: up{job="diststore"} == 0
         for: 5m
@@ -93,7 +122,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of Data:MaxBytes are in use"
-          description: "At 100%, writes get 507. Runbook: docs/runbooks/alerts.md#diststorequotanearlyused"
+          description: "At 100%, writes get 507 or OOM. Runbook: docs/runbooks/alerts.md#diststorequotanearlyused"
 
       - alert: DiststoreDiskNearlyFull
         expr: diststore_disk_free_bytes / diststore_disk_size_bytes < 0.15

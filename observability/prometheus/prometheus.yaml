@@ -23,6 +23,13 @@ scrape_configs:
     #   cert_file: /etc/prometheus/client.pem # only if the servers have an Https:ClientCaFile
     #   key_file: /etc/prometheus/client-key.pem
 
+  # For the lengths of queues: redis_exporter --redis.addr=10.0.0.20:6379 --check-keys='queue:*,bull:*:wait'
+  - job_name: diststore-queues
+    static_configs:
+      - targets: ["127.0.0.1:9121"]
+        labels:
+          cluster: main
+
 # alerting:
 #   alertmanagers:
 #     - static_configs:

@@ -11,12 +11,18 @@ replicas: 3
 # The name of a Secret of your own, with the keys that README.md lists. Empty: the chart generates one.
 existingSecret: ""
 
-# Settings of docs/settings.md, such as {"Data:MaxBytes": "4GiB"}.
+# Settings of docs/settings.md, such as {"Data:MaxBytes": "4GiB"}. That quota is otherwise 40 % of storage.size.
 settings: {}
 # Further environment variables, as in a container's spec.
 env: []
+# Further volumes of the nodes, as in a pod's spec. For example, for TLS:
+#   volumes: [{name: tls, secret: {secretName: my-certificate, defaultMode: 0440}}]
+#   volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
+#   settings: {"Https:CertificateFile": /tls/tls.crt, "Https:KeyFile": /tls/tls.key}
+volumes: []
+volumeMounts: []
 
-# The volume of each pod: twice the size of the data, and no NFS. Kubernetes refuses to change these in an upgrade.
+# The volume of each pod: no NFS. Kubernetes refuses to change these in an upgrade.
 storage:
   size: 10Gi
   # Empty: the default class.
@@ -40,14 +46,33 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Needs the Prometheus operator.
+backup:
+  # The name of a volume claim, such as that of ../backups.yaml. Empty: no backups.
+  claim: ""
+  schedule: "0 3 * * *"
+  keep: 7
+
+# Replaces the nodes with a pod for a restore. README.md has the steps.
+restoring: false
+
+# Only this release's pods reach the ports between nodes.
+networkPolicy:
+  enabled: false
+  # Who reaches HTTP and Redis, as in "from" of a NetworkPolicy. Include Prometheus. Default: this namespace.
+  clients: [{podSelector: {}}]
+
+# These two need the Prometheus operator.
 serviceMonitor:
   enabled: false
   interval: 15s
+  labels: {}
+prometheusRule:
+  enabled: false
   labels: {}
 
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
+# Empty: the pods spread over zones where possible.
 topologySpreadConstraints: []
 priorityClassName: ""

@@ -23,7 +23,7 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* The fields that a node's pod and the test's pod have in common. */}}
+{{/* The fields that all pods have in common. */}}
 {{- define "diststore.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -51,4 +51,19 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+{{- end }}
+
+{{/* The variables of a container that runs the command line against the Service. */}}
+{{- define "diststore.clientEnv" -}}
+- {name: DISTSTORE_URL, value: "http://{{ include "diststore.name" . }}:8181"}
+- {name: DISTSTORE_TOKEN_FILE, value: /etc/diststore/secrets/token}
+{{- end }}
+
+{{/* Its volume, which has only the access token. */}}
+{{- define "diststore.clientSecrets" -}}
+- name: secrets
+  secret:
+    secretName: {{ include "diststore.secret" . }}
+    defaultMode: 0440
+    items: [{key: token, path: token}]
 {{- end }}

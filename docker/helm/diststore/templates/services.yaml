@@ -16,6 +16,9 @@ spec:
       timeoutSeconds: 86400
   ports:
     - {name: http, port: 8181, targetPort: http}
+    {{- if hasKey .Values.settings "Https:CertificateFile" }}
+    - {name: https, port: 8444, targetPort: https}
+    {{- end }}
     - {name: redis, port: 6379, targetPort: redis}
     - {name: redis-cache, port: 6380, targetPort: redis-cache}
 ---

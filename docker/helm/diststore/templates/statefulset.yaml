@@ -1,3 +1,4 @@
+{{- if not .Values.restoring }}
 {{- $name := include "diststore.name" . }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -24,9 +25,16 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
-      {{- with .Values.topologySpreadConstraints }}
-      topologySpreadConstraints: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "diststore.selector" . | nindent 14 }}
+        {{- end }}
       {{- if .Values.onePodPerMachine }}
       affinity:
         podAntiAffinity:
@@ -42,44 +50,10 @@ spec:
           env:
             - name: Diststore__Node__Name
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # Clients of Sentinel get this address too. After a restart, the pod's name could resolve to its old one.
-            - name: Diststore__Node__Address
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            # For kubectl port-forward, and for the command line in the pod.
-            - name: Diststore__Node__ListenOnLoopback
-              value: "true"
-            - name: Diststore__Cluster__Join
-              value: {{ $name }}-0,{{ $name }}-1,{{ $name }}-2
-            - name: Diststore__Cluster__Id
-              value: {{ $name }}
-            - name: Diststore__Redis__Port
-              value: "6379"
-            - name: Diststore__Redis__LocalCachePort
-              value: "6380"
-            - name: Diststore__Security__ClusterKeyFile
-              value: /etc/diststore/secrets/cluster-key
-            - name: Diststore__Security__TokensFile
-              value: /etc/diststore/secrets/tokens
-            # Most pod networks have no multicast.
-            - name: Diststore__Multicast__Enabled
-              value: "false"
-            # The volume's root directory belongs to root, and the node restricts access to its own directory.
-            - name: Diststore__Data__Path
-              value: /data/store
-            # For .NET's diagnostic socket. An emptyDir at /tmp would make kubectl drain refuse the pod.
-            - name: TMPDIR
-              value: /dev/shm
-            - name: DISTSTORE_TOKEN_FILE
-              value: /etc/diststore/secrets/token
-            {{- range $setting, $value := .Values.settings }}
-            - name: Diststore__{{ replace ":" "__" $setting }}
-              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
-            {{- end }}
-            {{- with .Values.env }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "diststore.nodeEnv" . | nindent 12 }}
           ports:
             - {name: http, containerPort: 8181}
+            - {name: https, containerPort: 8444}
             - {name: redis, containerPort: 6379}
             - {name: redis-cache, containerPort: 6380}
             - {name: silo, containerPort: 11111}
@@ -114,24 +88,12 @@ spec:
                   - pre-stop
                   - {{ .Values.syncWaitSeconds | quote }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: secrets, mountPath: /etc/diststore/secrets, readOnly: true}
-      volumes:
-        - name: secrets
-          secret:
-            secretName: {{ include "diststore.secret" . }}
-            defaultMode: 0440
+          volumeMounts: {{- include "diststore.nodeMounts" . | nindent 12 }}
+      volumes: {{- include "diststore.nodeVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
         name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+      spec: {{- include "diststore.dataClaim" . | nindent 8 }}
+{{- end }}

@@ -15,9 +15,7 @@ spec:
   containers:
     - name: test
       {{- include "diststore.container" . | nindent 6 }}
-      env:
-        - {name: DISTSTORE_URL, value: "http://{{ $name }}:8181"}
-        - {name: DISTSTORE_TOKEN_FILE, value: /etc/diststore/secrets/token}
+      env: {{- include "diststore.clientEnv" . | nindent 8 }}
       command:
         - bash
         - -euc
@@ -38,9 +36,4 @@ spec:
         limits: {memory: 256Mi}
       volumeMounts:
         - {name: secrets, mountPath: /etc/diststore/secrets, readOnly: true}
-  volumes:
-    - name: secrets
-      secret:
-        secretName: {{ include "diststore.secret" . }}
-        defaultMode: 0440
-        items: [{key: token, path: token}]
+  volumes: {{- include "diststore.clientSecrets" . | nindent 4 }}
