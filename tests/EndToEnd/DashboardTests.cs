@@ -111,6 +111,30 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await page.CloseAsync();
     }
 
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_token_is_not_called_invalid_while_its_request_waits()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        IPage page = await machine.OpenAsync("");
+        await page.RouteAsync("**/v1/**", static route =>
+            route.Request.Headers.GetValueOrDefault("authorization") == "Bearer valid"
+                ? Task.CompletedTask // no answer, as in an outage
+                : route.FulfillAsync(new() { Status = 401 })
+        );
+        ILocator token = page.GetByLabel("Token", new() { Exact = true });
+        ILocator refusal = page.GetByText("This token is not valid");
+
+        await token.FillAsync("wrong");
+        await token.PressAsync("Enter");
+        await refusal.WaitForAsync();
+        await token.FillAsync("valid");
+        await token.PressAsync("Enter");
+
+        await page.GetByText(new Regex("Waiting for the cluster|The state of the cluster is unknown")).WaitForAsync();
+        Assert.Equal(0, await refusal.CountAsync());
+        await page.CloseAsync();
+    }
+
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Of_two_tabs_that_edit_a_key_the_second_is_told()
     {
