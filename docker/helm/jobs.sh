@@ -55,8 +55,8 @@ sentinel() { send SENTINEL GET-MASTER-ADDR-BY-NAME mymaster && [[ $line == '*2' 
 
 case $1 in
   produce | work)
-    # Connects again after every error, until the pod is deleted.
-    for ((attempt = 0; ; attempt++)); do
+    # Connects again after every error, until the pod is deleted. A later pod begins with a higher number.
+    for ((attempt = EPOCHSECONDS * 10; ; attempt++)); do
       (connect && "$1" || echo "failed at $EPOCHREALTIME after: ${line:-}")
       sleep 0.2
     done

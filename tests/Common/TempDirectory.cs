@@ -5,13 +5,7 @@ namespace Diststore.Tests.Common;
 internal sealed class TempDirectory(bool inMemory = false) : IDisposable
 {
     /// <summary>The full path.</summary>
-    public string Path { get; } =
-        inMemory && Directory.Exists("/dev/shm") ? CreateIn("/dev/shm")
-        : IsUsualFolderInMemory ? CreateIn("/var/tmp")
-        : Directory.CreateTempSubdirectory("diststore-").FullName;
-
-    // Backups need a disk.
-    private static bool IsUsualFolderInMemory => new DriveInfo(System.IO.Path.GetTempPath()).DriveType == DriveType.Ram;
+    public string Path { get; } = inMemory && Directory.Exists("/dev/shm") ? CreateIn("/dev/shm") : CreateOnDisk();
 
     /// <summary>Returns the path of an entry in this directory.</summary>
     public string this[string name] => System.IO.Path.Combine(Path, name);
@@ -24,6 +18,12 @@ internal sealed class TempDirectory(bool inMemory = false) : IDisposable
             Directory.Delete(Path, recursive: true);
         }
     }
+
+    // Backups need a disk.
+    private static string CreateOnDisk() =>
+        new DriveInfo(System.IO.Path.GetTempPath()).DriveType == DriveType.Ram
+            ? CreateIn("/var/tmp")
+            : Directory.CreateTempSubdirectory("diststore-").FullName;
 
     private static string CreateIn(string parent) =>
         Directory.CreateDirectory($"{parent}/diststore-{Guid.NewGuid():N}").FullName;

@@ -25,12 +25,12 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
         while (!confirmation.IsCompleted)
         {
             TimeSpan downtime = LastChangesTime + await TimeAsync(CopyChangesAsync) + groupsTime;
-            if (!(sinceReport?.Elapsed < ReportPeriod))
+            if (!confirmation.IsCompleted && !(sinceReport?.Elapsed < ReportPeriod))
             {
                 sinceReport = Stopwatch.StartNew();
                 terminal.Report(
                     $"following; expect {downtime.TotalSeconds:N0} s of downtime, and {survey.CompareSeconds:N0} s "
-                        + "more for a comparison. Stop all writers, and then type compare, or finish to skip that"
+                        + "more for a comparison. Stop all writers. Then type compare, or finish for no comparison"
                 );
             }
 
@@ -38,6 +38,8 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
         }
 
         bool compares = await confirmation;
+        terminal.Report("copying the last changes");
+        await Task.WhenAll(CopyChangesAsync(), Task.Delay(LastChangesTime, TimeProvider.System, cancellationToken));
         await CopyChangesAsync();
         await import.CopyGroupsAsync(); // Redis reports no change of a group
         return compares;
@@ -87,8 +89,6 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
             throw new UsageException("standard input has ended without the word compare or finish");
         }
 
-        terminal.Report("copying the last changes");
-        await Task.Delay(LastChangesTime, TimeProvider.System, cancellationToken);
         return answer == "compare";
     }
 }

@@ -26,7 +26,8 @@ internal sealed record ValuePart(string Command, params byte[][] Arguments)
         Command switch
         {
             "SET" => SizeBytes,
-            "ZADD" or "XCLAIM" => (2 * SizeBytes) + 32,
+            "ZADD" => (2L * Arguments[^1].Length) + 26,
+            "XCLAIM" => (2 * SizeBytes) + 32,
             "RPUSH" => SizeBytes + 4,
             "XADD" => SizeBytes + 16 + Arguments.Length,
             _ => SizeBytes + 8,

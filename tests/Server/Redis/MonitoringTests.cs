@@ -3,7 +3,6 @@ using System.Text;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
-using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;

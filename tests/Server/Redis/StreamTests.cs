@@ -3,7 +3,6 @@ using System.Text.RegularExpressions;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
-using Diststore.Redis.Types;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
