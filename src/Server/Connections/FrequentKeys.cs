@@ -5,11 +5,11 @@ namespace Diststore.Server.Connections;
 /// <summary>
 /// Finds the keys with the most requests in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and El
 /// Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). Each item has two
-/// counts: its weight decides which item is replaced, and its requests are reported. At the capacity, a new item replaces
-/// the item with the least weight. The new item inherits the weight of the replaced item, but not the requests. So the
-/// reported requests are never too high. Not thread-safe.
+/// counts: its weight decides which item is replaced, and its requests are reported. At the capacity, a new item
+/// replaces the item with the least weight, and inherits that weight, but not the requests. So the reported requests
+/// are never too high. Not thread-safe.
 /// </summary>
-/// <param name="capacity">The maximum number of items. A key with more than 1/capacity of all requests is found.</param>
+/// <param name="capacity">The maximum number of items. A key with over 1/capacity of all requests is found.</param>
 internal sealed class FrequentKeys(int capacity)
 {
     // Items that have decayed below this weight are dropped.
