@@ -85,7 +85,7 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     // A page ends before the next one begins. Otherwise a key that the scan repeats could be written twice at once.
     private async Task VisitPagesAsync(Func<KeyName[], Task> visit)
     {
-        SortedDictionary<int, long> counts = await server.CountKeysAsync();
+        SortedDictionary<int, long> counts = Names is null ? await server.CountKeysAsync() : [];
         _totalKeys = Names?.Length ?? counts.Values.Sum();
         IAsyncEnumerable<KeyName[]> pages = Names?.Chunk(RedisServer.KeysPerScan).ToAsyncEnumerable()
             ?? server.ScanAsync(counts.Keys, Type);

@@ -71,8 +71,7 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
         }
 
         terminal.Report("copying all keys");
-        await import.DeleteOthersAsync();
-        await import.CopyAsync();
+        await import.CopyAllAsync();
     }
 
     private async Task<bool> ConfirmAsync(CancellationToken cancellationToken)

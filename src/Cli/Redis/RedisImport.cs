@@ -71,12 +71,10 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         return isShared;
     }
 
-    /// <summary>Deletes the keys that only the target has.</summary>
-    public Task DeleteOthersAsync() => VisitOthersAsync("deleting", DeleteAsync);
-
-    /// <summary>Copies all keys that the target can take, and returns their number.</summary>
-    public async Task<long> CopyAsync()
+    /// <summary>Deletes the keys that only the target has, and copies all that it can take. Returns their number.</summary>
+    public async Task<long> CopyAllAsync()
     {
+        await VisitOthersAsync("deleting", DeleteAsync);
         long keys = 0;
         using var walk = new KeyWalk(source, terminal, "copying");
         await walk.VisitAsync(async key =>

@@ -59,8 +59,7 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
             }
             else
             {
-                await import.DeleteOthersAsync();
-                copied = await import.CopyAsync();
+                copied = await import.CopyAllAsync();
             }
 
             terminal.Report($"copied {copied:N0} keys; comparing both sides");

@@ -14,8 +14,9 @@ namespace Diststore.Cli.Redis;
 /// </summary>
 internal sealed class RedisServer : IAsyncDisposable
 {
-    private const int DefaultDatabaseCount = 16;
     public const int KeysPerScan = 1000;
+
+    private const int DefaultDatabaseCount = 16;
 
     // A node takes every key up to this length, even if it has to escape each byte.
     private const int SafeKeyBytes = 300;
@@ -136,12 +137,18 @@ internal sealed class RedisServer : IAsyncDisposable
                 await step();
                 return;
             }
-            catch (CommandFailedException failure)
-                when (failure.Code == ExitCode.Unavailable
-                    && (failing?.ElapsedMilliseconds ?? 0) < _connection.TimeoutMilliseconds
-                )
+            catch (CommandFailedException failure) when (failure.Code == ExitCode.Unavailable)
             {
                 failing ??= Stopwatch.StartNew();
+                if (failing.ElapsedMilliseconds >= _connection.TimeoutMilliseconds)
+                {
+                    throw new CommandFailedException(
+                        failure.Code,
+                        $"{failure.Message}; --timeout extends the wait",
+                        failure
+                    );
+                }
+
                 await Task.Delay(RetryPause, TimeProvider.System, _cancellationToken);
             }
         }

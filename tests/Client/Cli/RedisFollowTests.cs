@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.IO.Pipelines;
 using System.Text;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Redis;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Xunit.Abstractions;
@@ -103,7 +104,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     public async Task Finish_names_a_key_that_has_become_too_large_and_no_two_names_count_as_one()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
-        Task<CliRun> import = await BeginFollowingAsync();
+        Task<CliRun> import = await BeginFollowingAsync(_node.RedisPort);
 
         await source.SendAsync("MSET 7 a 7.0 b", $"SETRANGE large {5 << 20} x");
         await TypeAsync("finish");
@@ -118,7 +119,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
         await source.AskAsync("SET a 1");
-        Task<CliRun> import = await BeginFollowingAsync();
+        Task<CliRun> import = await BeginFollowingAsync(_node.RedisPort);
 
         await source.WriteAsync(Wire.Encode("DEBUG CRASH-AND-RECOVER"));
 
@@ -126,6 +127,61 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         Assert.Contains("has restarted", run.Error, StringComparison.Ordinal);
         using Wire target = await Wire.ConnectAsync(_node.RedisPort);
         Assert.Equal("1", await target.AskAsync("GET a"));
+    }
+
+    [SkippableFact]
+    public async Task A_stream_that_is_replaced_during_its_copy_is_copied_again()
+    {
+        using RealRedis other = await RealRedis.StartAsync();
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        using Wire target = await Wire.ConnectAsync(other.Port);
+        Task<CliRun> import = await BeginFollowingAsync(other.Port);
+
+        // The copy stops after it has read the entries, and before it reads the last id.
+        await target.AskAsync("CLIENT PAUSE 60000 WRITE");
+        await source.SendAsync(["MULTI", .. Enumerable.Repeat("XADD stream * job old", 500), "EXEC"]);
+        await Eventually.TrueAsync(async () =>
+            (await source.AskAsync("INFO commandstats")).Contains("cmdstat_xrange", StringComparison.Ordinal)
+        );
+        await source.SendAsync("DEL stream", "XADD stream 1-1 job new");
+        await target.AskAsync("CLIENT UNPAUSE");
+        await TypeAsync("compare");
+
+        CliRun run = await import;
+        Assert.Equal((ExitCode.Success, "1\t0\t0\n"), (run.Code, run.Output));
+        Assert.Matches("cmdstat_xsetid:.*failed_calls=1", await target.AskAsync("INFO commandstats"));
+    }
+
+    [SkippableTheory]
+    [InlineData(60, 60)]
+    [InlineData(70, null)]
+    public async Task Beyond_64_MiB_of_changed_names_all_keys_count_as_changed(int written, int? collected)
+    {
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        Assert.Equal(
+            "+OK",
+            await source.AskAsync($"CONFIG SET client-output-buffer-limit {Wire.Quote("pubsub 0 0 0")}")
+        );
+        await using RedisServer server = await RedisServer.ConnectAsync(
+            RedisAddress.Parse($"redis://127.0.0.1:{_redis.Port}", "source"),
+            "source",
+            new DiststoreClientOptions { Timeout = Eventually.Timeout, AttemptTimeout = Eventually.Timeout },
+            subscribes: true,
+            CancellationToken.None
+        );
+        var changes = new ChangedNames(server);
+        changes.Subscribe();
+        Assert.Null(await changes.TakeAsync());
+
+        string mebibyte = new('k', 1 << 20);
+        for (int i = 0; i < written; i++)
+        {
+            await source.AskAsync($"SET {i}{mebibyte} 1");
+        }
+
+        Assert.Equal(collected, (await changes.TakeAsync())?.Length);
+        await source.AskAsync("SET later 1");
+        Assert.Equal(["later"u8.ToArray()], await changes.TakeAsync());
     }
 
     // Reads every key that the test can have written.
@@ -166,9 +222,9 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
             "--follow"
         );
 
-    private async Task<Task<CliRun>> BeginFollowingAsync()
+    private async Task<Task<CliRun>> BeginFollowingAsync(int to)
     {
-        Task<CliRun> import = FollowAsync(_redis.Port, _node.RedisPort);
+        Task<CliRun> import = FollowAsync(_redis.Port, to);
         await Eventually.TrueAsync(() => import.IsCompleted || _messages.Count("following;") > 0);
         return import;
     }

@@ -251,19 +251,23 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
-    public async Task The_import_waits_for_a_server_that_is_loading()
+    public async Task The_import_waits_for_a_server_that_is_loading_until_the_timeout()
     {
         using RealRedis redis = await RealRedis.StartAsync(
             "--enable-debug-command yes --key-load-delay 20000 --loading-process-events-interval-bytes 1024".Split(' ')
         );
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
-        await SendAsync(redis.Port, "CONFIG SET rdbcompression no", "DEBUG POPULATE 150 key 1024");
+        await SendAsync(redis.Port, "CONFIG SET rdbcompression no", "DEBUG POPULATE 600 key 1024");
         Task reload = SendAsync(redis.Port, "DEBUG RELOAD");
         await Eventually.TrueAsync(async () =>
             (await SendAsync(redis.Port, "INFO persistence"))[0].Contains("\nloading:1", StringComparison.Ordinal)
         );
 
-        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "150\t0\t0\n");
+        CliRun impatient = await ImportAsync(redis.Port, node.RedisPort, "--timeout", "1s");
+        AssertRun(impatient, ExitCode.Unavailable, "", "--timeout extends the wait");
+
+        await SendAsync(redis.Port, "CONFIG SET key-load-delay 5000");
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "600\t0\t0\n");
         await reload;
     }
 
