@@ -62,15 +62,7 @@ internal sealed class KeysCommand : ClusterCommand
 
         if (parsed.GetValue(_count))
         {
-            KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
-            // The keys that begin with both prefixes are those that begin with the longer one.
-            string longer = prefix.Length > DatabaseOption.Reserved.Length ? prefix : DatabaseOption.Reserved;
-            if (IsHidden(longer) && longer.StartsWith(prefix, StringComparison.Ordinal))
-            {
-                KeyCount others = await client.CountAsync(longer, options: null, cancellationToken);
-                count = new KeyCount(count.Keys - others.Keys, count.Bytes - others.Bytes);
-            }
-
+            KeyCount count = await CountAsync(client, prefix, hidesOtherDatabases, cancellationToken);
             string table = $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values without large collections";
             return await PrintAsync(parsed, count, $"{count.Keys}", table);
         }
@@ -114,6 +106,28 @@ internal sealed class KeysCommand : ClusterCommand
             hidesOtherDatabases && key.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal);
 
         EntryInfo AsInDatabase(EntryInfo info) => info with { Key = info.Key[databasePrefixLength..] };
+    }
+
+    private static async Task<KeyCount> CountAsync(
+        DiststoreClient client,
+        string prefix,
+        bool hidesOtherDatabases,
+        CancellationToken cancellationToken
+    )
+    {
+        if (hidesOtherDatabases && prefix.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal))
+        {
+            return new KeyCount(0, 0);
+        }
+
+        KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
+        if (hidesOtherDatabases && DatabaseOption.Reserved.StartsWith(prefix, StringComparison.Ordinal))
+        {
+            KeyCount hidden = await client.CountAsync(DatabaseOption.Reserved, options: null, cancellationToken);
+            return new KeyCount(count.Keys - hidden.Keys, count.Bytes - hidden.Bytes);
+        }
+
+        return count;
     }
 
     private static string Line(EntryInfo info, OutputKind output) =>
