@@ -8,7 +8,6 @@ helm lint --strict "$chart"
 options=serviceMonitor.enabled=true,prometheusRule.enabled=true,networkPolicy.enabled=true,backup.claim=own,existingSecret=own
 helm lint --strict "$chart" --values "$chart/values-trial.yaml" --set "$options"
 helm lint --strict "$chart" --set "$options,restoring=true"
-cmp "$chart/files/alerts.yaml" "$chart/../../../observability/prometheus/alerts.yaml"
 
 manifests=$(helm template diststore "$chart" --set "$options")
 for part in 'kind: '{ServiceMonitor,PrometheusRule,NetworkPolicy,CronJob} 'alert: DiststoreNodeDown' 'value: "4294967296"'; do

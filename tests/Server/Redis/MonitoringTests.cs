@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
@@ -313,6 +314,26 @@ public sealed class MonitoringTests
         Assert.Equal($":{SlowLog.MaxEntries}", await client.AskAsync("SLOWLOG LEN"));
         Assert.StartsWith("*10 *6 :199 ", await client.AskAsync("SLOWLOG GET"), StringComparison.Ordinal);
         Assert.InRange((await client.AskAsync("SLOWLOG GET -1")).Length, 500_000, 600_000);
+    }
+
+    [Theory]
+    [InlineData(9, ":0")]
+    [InlineData(10, ":1")]
+    public async Task A_command_is_slow_from_ten_milliseconds_at_the_primary(int milliseconds, string entries)
+    {
+        RedisServices services = new FakeCluster().RedisServices;
+        var client = new FakeListener(services);
+        byte[][] arguments = ["DBSIZE"u8.ToArray()];
+        var command = new QueuedCommand(new RespRequest(arguments, 0), SessionCommands.Table.Find(arguments))
+        {
+            Data = new ClientCommand(arguments, Keys: []),
+            Result = new CommandResult(CommandStatus.Ok, Reply: null, Time: TimeSpan.FromMilliseconds(milliseconds)),
+            Duration = SlowLog.MinClientTime / 2,
+        };
+
+        services.SlowLog.OnFinished(client.Session, command);
+
+        Assert.Equal(entries, await client.AskAsync("SLOWLOG LEN"));
     }
 
     [Fact]

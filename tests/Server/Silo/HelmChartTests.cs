@@ -3,7 +3,7 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Silo;
 
-/// <summary>Checks the chart's version. <c>docker/helm/test.sh</c> checks the rest, on a cluster.</summary>
+/// <summary>Checks what the chart repeats. <c>docker/helm/test.sh</c> checks the rest, on a cluster.</summary>
 public sealed class HelmChartTests
 {
     [Fact]
@@ -17,4 +17,11 @@ public sealed class HelmChartTests
         Assert.Contains($"version: {version}", chart);
         Assert.Contains($"appVersion: {version}", chart);
     }
+
+    [Fact]
+    public void The_chart_has_a_copy_of_the_alerts() =>
+        Assert.Equal(
+            File.ReadAllText(Path.Combine(Programs.Root(), "observability", "prometheus", "alerts.yaml")),
+            File.ReadAllText(Path.Combine(Programs.Root(), "docker", "helm", "diststore", "files", "alerts.yaml"))
+        );
 }

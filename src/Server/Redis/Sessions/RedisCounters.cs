@@ -88,7 +88,6 @@ internal sealed class RedisCounters(TimeProvider time)
         }
 
         Add(ref counts.Ticks, command.Duration.Ticks);
-
         Add(ref counts.Refused, command.IsRefused ? 1 : 0);
         if (command.Result is { } result)
         {
