@@ -18,6 +18,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
 {
     private const int Small = 300;
     private const int Long = 20;
+    private const int FillAttempts = 4;
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
 
@@ -169,6 +170,24 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
                 _cluster[1].Http.SendAsync(HttpMethod.Put, "/v1/kv/expires?ttl=86400", new StringContent("1"))
             );
             await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline);
+
+            // A master that starts slowly is replaced, and its successor has no tables yet.
+            int attempts = 0;
+            do
+            {
+                Assert.True(attempts++ < FillAttempts, $"a master has no tables\n{_cluster.Tails()}");
+                await WriteTablesAndLogsAsync();
+            } while (_masters.Any(name => StoreFile.EntriesTable.Find(_cluster.DataOf(_cluster[name])) is null));
+
+            Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
+            foreach (SiloProcess node in _cluster.Nodes)
+            {
+                await Folder.CopyAsync(_cluster.DataOf(node), Path.Combine(_saved.Path, node.Name));
+            }
+        }
+
+        private async Task WriteTablesAndLogsAsync()
+        {
             Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
             Start(); // writes tables
             for (int log = 0; log < 3; log++)
@@ -204,12 +223,6 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
                 {
                     await BeginLogsAsync();
                 }
-            }
-
-            Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
-            foreach (SiloProcess node in _cluster.Nodes)
-            {
-                await Folder.CopyAsync(_cluster.DataOf(node), Path.Combine(_saved.Path, node.Name));
             }
         }
 

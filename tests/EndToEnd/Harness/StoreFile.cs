@@ -22,11 +22,9 @@ internal enum FileDamage
 /// </param>
 internal sealed record StoreFile(string Name, Func<string, string?> Find)
 {
-    // RocksDB writes the name of the column family into the properties of each table.
-    private static readonly string[] Families =
+    private static readonly string[] OtherFamilies =
     [
         "default",
-        "entries",
         "values",
         "changes",
         "tombstones",
@@ -38,12 +36,16 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     /// <summary>A log that is not the newest one.</summary>
     public static StoreFile OlderLog { get; } = new("older log", static data => Logs(data).SkipLast(1).LastOrDefault());
 
+    /// <summary>The largest table of entries.</summary>
+    public static StoreFile EntriesTable { get; } = TableOf("entries");
+
     /// <summary>One file of each kind.</summary>
     public static IReadOnlyList<StoreFile> All { get; } =
     [
         new("newest log", static data => Logs(data).LastOrDefault()),
         OlderLog,
-        .. Families.Select(static family => new StoreFile($"table of {family}", data => FindTable(data, family))),
+        EntriesTable,
+        .. OtherFamilies.Select(TableOf),
         new("MANIFEST", static data => Newest(data, "MANIFEST-*")),
         new("CURRENT", static data => Newest(data, "CURRENT")),
         new("OPTIONS", static data => Newest(data, "OPTIONS-*")),
@@ -103,6 +105,9 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     private static string? Newest(string folder, string pattern) =>
         Directory.EnumerateFiles(folder, pattern).MaxBy(static file => (File.GetLastWriteTimeUtc(file), file));
 
+    private static StoreFile TableOf(string family) => new($"table of {family}", data => FindTable(data, family));
+
+    // RocksDB writes the name of the column family into the properties of each table.
     private static string? FindTable(string data, string family) =>
         Directory
             .EnumerateFiles(data, "*.sst")
