@@ -215,14 +215,18 @@ internal sealed class SimQueueClients(
         }
 
         WakeUps += jobs.Length;
-        pump.Schedule(MaxWakeUpTime, () =>
-        {
-            SimRequest? asleep = Array.Find(pops, static pop => !pop.Reply.Task.IsCompleted);
-            pump.Require(
-                asleep is null || _delivered.IsSupersetOf(jobs),
-                $"the push of {jobs[0]} has not woken {asleep}"
-            );
-        });
+        CheckLater(LostReplies);
+
+        void CheckLater(int lostBefore) => pump.Schedule(MaxWakeUpTime, () =>
+            {
+                SimRequest? asleep = Array.Find(pops, static pop => !pop.Reply.Task.IsCompleted);
+                if (asleep is not null && !_delivered.IsSupersetOf(jobs))
+                {
+                    // A job can go to several workers in turn that leave. Each requeue takes time.
+                    pump.Require(LostReplies > lostBefore, $"the push of {jobs[0]} has not woken {asleep}");
+                    CheckLater(LostReplies);
+                }
+            });
     }
 
     private async Task WorkAsync(JobQueue queue, SimClock clock)
