@@ -40,7 +40,7 @@ public sealed class AccessTests : IDisposable
             await CodesAsync(client, "AUTH r", "GET other", "SET other 2", "FLUSHDB")
         );
         Assert.StartsWith(
-            "%[server redis version 7.2.4 proto :3",
+            "%[server redis version 7.4.0 proto :3",
             await client.AskAsync("HELLO 3 AUTH shop s"),
             StringComparison.Ordinal
         );

@@ -1,5 +1,4 @@
 using System.Text;
-using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
@@ -14,6 +13,9 @@ internal static class ConnectionCommands
     private const SessionFlags Anytime = NoAuth | WhileSubscribed | ControlsMulti;
     private const SessionFlags Authenticates = NoAuth | NoMulti | SessionFlags.Barrier;
     private const int MaxNameBytes = 256;
+
+    // Below this version, redis-py refuses to use its near cache. Tools choose their commands by the version in INFO.
+    private const string HelloVersion = "7.4.0";
 
     public static readonly SessionCommandSpec[] Specs =
     [
@@ -138,7 +140,7 @@ internal static class ConnectionCommands
         reply.Protocol = (int)protocol;
         reply.Map(pairs: 7);
         reply.Bulks("server", "redis");
-        reply.Bulks("version", DataCommands.RedisVersion);
+        reply.Bulks("version", HelloVersion);
         reply.Bulk("proto");
         reply.Integer(protocol);
         reply.Bulk("id");
