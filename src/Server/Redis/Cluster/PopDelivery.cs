@@ -33,7 +33,7 @@ internal readonly record struct PopDelivery(
 {
     /// <summary>
     /// The longest wait for the client's next command. Celery records a task by a write on another connection, and
-    /// drops the task if that write fails. Such a write has its outcome within this time.
+    /// drops the task if that write fails. If that write begins within a second, it has its outcome in this time.
     /// </summary>
     public static readonly TimeSpan HoldTime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
