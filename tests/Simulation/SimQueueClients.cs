@@ -38,6 +38,7 @@ internal sealed class SimQueueClients(
     private readonly List<(JobQueue Queue, SimRequest Pop)> _waiting = [];
     private readonly List<(SimRequest Pop, long Sequence)> _emptyReplies = []; // with the end of the log at the reply
     private readonly List<(SimRequest Pop, string Job)> _deliveries = [];
+    private readonly Dictionary<JobQueue, int> _lostReplies = Queues.ToDictionary(static queue => queue, static _ => 0);
     private readonly HashSet<string> _delivered = new(StringComparer.Ordinal);
     private readonly HashSet<string> _pushed = new(StringComparer.Ordinal); // acknowledged
     private readonly HashSet<string> _mayBePushed = new(StringComparer.Ordinal); // also with an unknown outcome
@@ -63,7 +64,7 @@ internal sealed class SimQueueClients(
     public int EmptyReplies => _emptyReplies.Count;
 
     /// <summary>The replies with jobs that have not reached their worker.</summary>
-    public int LostReplies { get; private set; }
+    public int LostReplies => _lostReplies.Values.Sum();
 
     /// <summary>The jobs that were pushed while a worker waited in a healthy cluster.</summary>
     public int WakeUps { get; private set; }
@@ -126,7 +127,7 @@ internal sealed class SimQueueClients(
         Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(maxMilliseconds)), clock);
 
     // Returns a connection to a node that is up, and may be paused.
-    private async Task<SimConnection> ConnectAsync(SimClock clock)
+    private async Task<SimConnection> ConnectAsync(JobQueue queue, SimClock clock)
     {
         SimNode node = pump.Pick(nodes);
         while (!node.IsUp)
@@ -148,10 +149,10 @@ internal sealed class SimQueueClients(
             _ports[node.Node!] = port;
         }
 
-        return new SimConnection(pump, port, OnPopped);
+        return new SimConnection(pump, port, connection => OnPopped(queue, connection));
     }
 
-    private void OnPopped(SimConnection connection)
+    private void OnPopped(JobQueue queue, SimConnection connection)
     {
         Popped?.Invoke(connection.Node);
         if (!IsStopped && pump.Random.NextDouble() < LeavesBeforeReply)
@@ -159,7 +160,7 @@ internal sealed class SimQueueClients(
             connection.Close();
         }
 
-        LostReplies += connection.IsClosed || !connection.Node.IsUp ? 1 : 0;
+        _lostReplies[queue] += connection.IsClosed || !connection.Node.IsUp ? 1 : 0;
     }
 
     // A later push of a burst often meets the attempt with which a worker asks for its next job.
@@ -167,7 +168,7 @@ internal sealed class SimQueueClients(
     {
         while (!IsStopped)
         {
-            SimConnection connection = await ConnectAsync(clock);
+            SimConnection connection = await ConnectAsync(queue, clock);
             for (int left = pump.Random.Next(MaxPushesPerBurst); left >= 0 && !connection.IsClosed; left--)
             {
                 await PushAsync(queue, connection);
@@ -215,7 +216,7 @@ internal sealed class SimQueueClients(
         }
 
         WakeUps += jobs.Length;
-        CheckLater(LostReplies);
+        CheckLater(_lostReplies[queue]);
 
         void CheckLater(int lostBefore) => pump.Schedule(MaxWakeUpTime, () =>
             {
@@ -223,8 +224,8 @@ internal sealed class SimQueueClients(
                 if (asleep is not null && !_delivered.IsSupersetOf(jobs))
                 {
                     // A job can go to several workers in turn that leave. Each requeue takes time.
-                    pump.Require(LostReplies > lostBefore, $"the push of {jobs[0]} has not woken {asleep}");
-                    CheckLater(LostReplies);
+                    pump.Require(_lostReplies[queue] > lostBefore, $"the push of {jobs[0]} has not woken {asleep}");
+                    CheckLater(_lostReplies[queue]);
                 }
             });
     }
@@ -233,7 +234,7 @@ internal sealed class SimQueueClients(
     {
         while (true)
         {
-            SimConnection connection = await ConnectAsync(clock);
+            SimConnection connection = await ConnectAsync(queue, clock);
             while (!connection.IsClosed)
             {
                 await PopAsync(queue, connection);
