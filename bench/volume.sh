@@ -219,8 +219,7 @@ phase_d() {
 
 phase_e() {
   local streams=$((1000 / divisor)) before leader start posting
-  # Streams can reserve three quarters of this memory, and their garbage takes as much again.
-  start_with --Diststore:Limits:MaxClientMemory=64MiB
+  start_with
   leader=$(primary)
   before=$(epoch)
   writers "$warm_up" 4 $((1 << 20)) >/dev/null
@@ -232,7 +231,8 @@ phase_e() {
   writers "$window" 4 $((1 << 20)) >"$work/posts"
   wait "$posting"
   unsample
-  row "$streams streams, posts of 1 MiB, 64 MiB for clients: memory of the primary up by" $(($(cat "$work/streamed.silo-$leader") - start)) '<=' 256 MiB
+  # Twice the default of Limits:MaxClientMemory, as docs/limits.md promises.
+  row "$streams streams and posts of 1 MiB: memory of the primary up by" $(($(cat "$work/streamed.silo-$leader") - start)) '<=' 512 MiB
   row "posts of 1 MiB that failed" "$(failed_writes posts)" '<=' 0
   row "changes of the epoch" $(($(epoch) - before)) '<=' 0
   say "streams open at the end, and MiB they read: $(cat "$work/open"); posts: $(cat "$work/posts")"
