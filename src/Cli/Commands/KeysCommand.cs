@@ -115,12 +115,13 @@ internal sealed class KeysCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
+        // Counts even if all keys are hidden, so that an outage or a wrong token is reported.
+        KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
         if (hidesOtherDatabases && prefix.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal))
         {
             return new KeyCount(0, 0);
         }
 
-        KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
         if (hidesOtherDatabases && DatabaseOption.Reserved.StartsWith(prefix, StringComparison.Ordinal))
         {
             KeyCount hidden = await client.CountAsync(DatabaseOption.Reserved, options: null, cancellationToken);

@@ -85,10 +85,19 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     // A page ends before the next one begins. Otherwise a key that the scan repeats could be written twice at once.
     private async Task VisitPagesAsync(Func<KeyName[], Task> visit)
     {
-        SortedDictionary<int, long> counts = Names is null ? await server.CountKeysAsync() : [];
-        _totalKeys = Names?.Length ?? counts.Values.Sum();
-        IAsyncEnumerable<KeyName[]> pages = Names?.Chunk(RedisServer.KeysPerScan).ToAsyncEnumerable()
-            ?? server.ScanAsync(counts.Keys, Type);
+        IAsyncEnumerable<KeyName[]> pages;
+        if (Names is null)
+        {
+            SortedDictionary<int, long> counts = await server.CountKeysAsync();
+            _totalKeys = counts.Values.Sum();
+            pages = server.ScanAsync(counts.Keys, Type);
+        }
+        else
+        {
+            _totalKeys = Names.Length;
+            pages = Names.Chunk(RedisServer.KeysPerScan).ToAsyncEnumerable();
+        }
+
         await foreach (KeyName[] page in pages)
         {
             await visit(page);

@@ -71,7 +71,9 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         return isShared;
     }
 
-    /// <summary>Deletes the keys that only the target has, and copies all that it can take. Returns their number.</summary>
+    /// <summary>
+    /// Deletes the keys that only the target has, and copies all that it can take. Returns the number of copied keys.
+    /// </summary>
     public async Task<long> CopyAllAsync()
     {
         await VisitOthersAsync("deleting", DeleteAsync);

@@ -119,7 +119,7 @@ internal sealed class RedisServer : IAsyncDisposable
         }
         catch (Exception exception) when (exception is RedisConnectionException or RedisTimeoutException)
         {
-            string why = exception is RedisTimeoutException ? "within --timeout" : "because the connection broke";
+            string why = exception is RedisTimeoutException ? "in time" : "because the connection broke";
             throw new CommandFailedException(ExitCode.Unavailable, $"{Name} did not answer {command} {why}", exception);
         }
     }

@@ -22,8 +22,8 @@ internal sealed record ValuePart(string Command, params byte[][] Arguments)
     public long SizeBytes => Arguments.Sum(static argument => (long)argument.Length);
 
     /// <summary>
-    /// An estimate of the bytes in a node. It stores members with scores and pending entries twice. The added bytes are
-    /// measured: they hold lengths, scores and ids.
+    /// An estimate of the bytes in a node. It stores members with scores and pending entries twice. The added bytes
+    /// stand for lengths, scores and ids.
     /// </summary>
     public long StoredBytes =>
         Command switch

@@ -14,7 +14,7 @@ internal static class ConnectionCommands
     private const SessionFlags Authenticates = NoAuth | NoMulti | SessionFlags.Barrier;
     private const int MaxNameBytes = 256;
 
-    // Below this version, redis-py refuses to use its near cache. Tools choose their commands by the version in INFO.
+    // Below this version, redis-py refuses to use its near cache. INFO names the version of the commands.
     private const string HelloVersion = "7.4.0";
 
     public static readonly SessionCommandSpec[] Specs =
