@@ -125,7 +125,9 @@ internal sealed class KeysCommand : ClusterCommand
         if (hidesOtherDatabases && DatabaseOption.Reserved.StartsWith(prefix, StringComparison.Ordinal))
         {
             KeyCount hidden = await client.CountAsync(DatabaseOption.Reserved, options: null, cancellationToken);
-            return new KeyCount(count.Keys - hidden.Keys, count.Bytes - hidden.Bytes);
+
+            // Keys can be added between the two counts.
+            return new KeyCount(Math.Max(0, count.Keys - hidden.Keys), Math.Max(0, count.Bytes - hidden.Bytes));
         }
 
         return count;

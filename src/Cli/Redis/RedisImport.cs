@@ -92,6 +92,11 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     /// <summary>Copies or deletes the keys with these names, in each database that either side uses.</summary>
     public async Task CopyNamesAsync(byte[][] names)
     {
+        if (names.Length == 0)
+        {
+            return;
+        }
+
         IEnumerable<int> databases = (await source.CountKeysAsync()).Keys.Union((await target.CountKeysAsync()).Keys);
         KeyName[] keys = [.. databases.SelectMany(database => names.Select(name => new KeyName(database, name)))];
         using var walk = new KeyWalk(source, terminal, "following") { Names = keys };

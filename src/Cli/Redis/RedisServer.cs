@@ -119,7 +119,7 @@ internal sealed class RedisServer : IAsyncDisposable
         }
         catch (Exception exception) when (exception is RedisConnectionException or RedisTimeoutException)
         {
-            string why = exception is RedisTimeoutException ? "in time" : "because the connection broke";
+            string why = exception is RedisTimeoutException ? "within --timeout" : "because the connection broke";
             throw new CommandFailedException(ExitCode.Unavailable, $"{Name} did not answer {command} {why}", exception);
         }
     }
@@ -142,11 +142,8 @@ internal sealed class RedisServer : IAsyncDisposable
                 failing ??= Stopwatch.StartNew();
                 if (failing.ElapsedMilliseconds >= _connection.TimeoutMilliseconds)
                 {
-                    throw new CommandFailedException(
-                        failure.Code,
-                        $"{failure.Message}; --timeout extends the wait",
-                        failure
-                    );
+                    string hint = failure.InnerException is RedisTimeoutException ? "" : "; --timeout extends the wait";
+                    throw new CommandFailedException(failure.Code, failure.Message + hint, failure);
                 }
 
                 await Task.Delay(RetryPause, TimeProvider.System, _cancellationToken);

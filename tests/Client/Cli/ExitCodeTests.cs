@@ -43,6 +43,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [InlineData("diststore status", 2, "There is no command or option 'status'")]
     [InlineData("echo '{}' | diststore import", 2, "line 1: key is missing")]
     [InlineData("diststore get k --url http://127.0.0.1:1 --timeout 0.3", 3, "")]
+    [InlineData("diststore keys redis/ --db 0 --count --url http://127.0.0.1:1 --timeout 0.3", 3, "")]
     [InlineData(
         "DISTSTORE_TOKEN_FILE=wrong diststore get k",
         5,
