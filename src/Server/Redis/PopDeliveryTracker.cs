@@ -105,9 +105,13 @@ internal sealed class PopDeliveryTracker(
         }
         else if (hasArrived == true)
         {
-            long arrivedAt = time.GetTimestamp();
-            await next.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
-            wasPaused |= time.GetElapsedTime(arrivedAt) >= MaxHoldTime;
+            wasPaused |= await HoldAsync(next) >= MaxHoldTime;
+
+            // Celery reads the reply only after its previous write. If that was slow, its next write can still fail.
+            if (session.Group.LastSlowCommand.Age(time) < time.GetElapsedTime(popAt))
+            {
+                wasPaused |= await HoldAsync(next) >= MaxHoldTime;
+            }
         }
 
         var delivery = new PopDelivery(
@@ -120,6 +124,14 @@ internal sealed class PopDeliveryTracker(
         );
         result.SetResult(!delivery.MustRequeue());
         await earlier;
+    }
+
+    // Returns the duration of the wait.
+    private async Task<TimeSpan> HoldAsync(Task<NextStep> next)
+    {
+        long began = time.GetTimestamp();
+        await next.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
+        return time.GetElapsedTime(began);
     }
 
     private TimeSpan TimeSinceFailure()

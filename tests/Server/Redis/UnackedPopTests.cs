@@ -257,6 +257,48 @@ public sealed class UnackedPopTests
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
     }
 
+    // Celery asks for its next job, removes the record of the previous one, and only then reads the reply.
+    [Theory]
+    [InlineData(false, "[]")]
+    [InlineData(true, "[a]")]
+    public async Task After_a_slow_write_a_job_is_held_until_the_next_write_has_its_outcome(bool fails, string left)
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(
+            portTime: time,
+            nodeTime: _nodeTime,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                {
+                    string[] keys = request.Pipelines[0][0].AllKeys;
+                    if (fails && keys is ["next"])
+                    {
+                        time.Advance(ClusterCalls.MaxWait);
+                        return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+                    }
+
+                    time.Advance(keys is ["previous"] ? PopDelivery.HoldTime / 2 : TimeSpan.Zero);
+                    return await node.WriteAsync(request);
+                },
+            }
+        );
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        await popping.SendAsync("RPUSH k a", "BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+
+        Assert.Equal(":0", await other.AskAsync("DEL previous"));
+        time.Advance(PopDelivery.HoldTime / 2);
+        time.FireAll(PopDelivery.HoldTime);
+        await WaitUntilHeldAsync(time);
+        Assert.StartsWith(fails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET next a 1"));
+        time.FireAll(PopDelivery.HoldTime);
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
+    }
+
     // A failover disconnects subscribers, even if no command fails. Celery then closes its other connections, without
     // reading the reply of its pop. A busy worker does that only after its job.
     [Theory]

@@ -12,7 +12,10 @@ internal sealed class ClientGroup
     private volatile string[] _masterNames = []; // written under _lock
 
     /// <summary>The last time at which a connection got LOADING or UNKNOWN.</summary>
-    public LastFailure LastFailure { get; } = new();
+    public LastOccurrence LastFailure { get; } = new();
+
+    /// <summary>The last time at which a command succeeded after a long wait.</summary>
+    public LastOccurrence LastSlowCommand { get; } = new();
 
     /// <summary>
     /// The latest master names for which the connections have asked Sentinel. Most clients ignore the events for other
@@ -33,8 +36,8 @@ internal sealed class ClientGroup
     }
 }
 
-/// <summary>The time of the latest recorded failure. Thread-safe.</summary>
-internal sealed class LastFailure
+/// <summary>The time at which something has last happened. Thread-safe.</summary>
+internal sealed class LastOccurrence
 {
     private const long Never = long.MinValue;
 
@@ -42,7 +45,7 @@ internal sealed class LastFailure
 
     public void Record(TimeProvider time) => Volatile.Write(ref _timestamp, time.GetTimestamp());
 
-    /// <summary>Returns the time since then; <see cref="TimeSpan.MaxValue"/> if there was no failure.</summary>
+    /// <summary>Returns the time since then; <see cref="TimeSpan.MaxValue"/> if it never has.</summary>
     public TimeSpan Age(TimeProvider time)
     {
         long timestamp = Volatile.Read(ref _timestamp);

@@ -47,7 +47,7 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
     /// <summary>
     /// The last time at which this process lost the primary, or the broker session of its subscribers.
     /// </summary>
-    public LastFailure LastFailure { get; } = new();
+    public LastOccurrence LastFailure { get; } = new();
 
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop)
