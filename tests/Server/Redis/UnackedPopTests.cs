@@ -212,23 +212,7 @@ public sealed class UnackedPopTests
     )
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
-            portTime: time,
-            nodeTime: _nodeTime,
-            store: node => new SlowStore(node)
-            {
-                OnWrite = async request =>
-                {
-                    if (!writeFails || request.Pipelines[0][0].AllKeys is not ["unacked"])
-                    {
-                        return await node.WriteAsync(request);
-                    }
-
-                    time.Advance(ClusterCalls.MaxWait);
-                    return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
-                },
-            }
-        );
+        await using TestServer server = await StartForCeleryAsync(time, writeFails);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
@@ -264,25 +248,7 @@ public sealed class UnackedPopTests
     public async Task After_a_slow_write_a_job_is_held_until_the_next_write_has_its_outcome(bool fails, string left)
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
-            portTime: time,
-            nodeTime: _nodeTime,
-            store: node => new SlowStore(node)
-            {
-                OnWrite = async request =>
-                {
-                    string[] keys = request.Pipelines[0][0].AllKeys;
-                    if (fails && keys is ["next"])
-                    {
-                        time.Advance(ClusterCalls.MaxWait);
-                        return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
-                    }
-
-                    time.Advance(keys is ["previous"] ? PopDelivery.HoldTime / 2 : TimeSpan.Zero);
-                    return await node.WriteAsync(request);
-                },
-            }
-        );
+        await using TestServer server = await StartForCeleryAsync(time, fails);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         await popping.SendAsync("RPUSH k a", "BLPOP k 0");
@@ -292,7 +258,7 @@ public sealed class UnackedPopTests
         time.Advance(PopDelivery.HoldTime / 2);
         time.FireAll(PopDelivery.HoldTime);
         await WaitUntilHeldAsync(time);
-        Assert.StartsWith(fails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET next a 1"));
+        Assert.StartsWith(fails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
         time.FireAll(PopDelivery.HoldTime);
 
         await WaitUntilPopsResolvedAsync(server, time);
@@ -582,6 +548,24 @@ public sealed class UnackedPopTests
         using Wire client = await server.ConnectAsync();
         Assert.Equal(left, await client.AskAsync("LRANGE k 0 -1"));
     }
+
+    // A write of "previous" is slow. A write of "unacked" can end with an unknown outcome.
+    private Task<TestServer> StartForCeleryAsync(TestTime time, bool writeFails) =>
+        TestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+            {
+                string[] keys = request.Pipelines[0][0].AllKeys;
+                if (writeFails && keys is ["unacked"])
+                {
+                    time.Advance(ClusterCalls.MaxWait);
+                    return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+                }
+
+                time.Advance(keys is ["previous"] ? PopDelivery.HoldTime / 2 : TimeSpan.Zero);
+                return await node.WriteAsync(request);
+            },
+        });
 
     // Waits until the client's machine has acknowledged the reply, and the node waits for the client's next command.
     private static Task WaitUntilHeldAsync(TestTime time) =>
