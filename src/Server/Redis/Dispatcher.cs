@@ -428,7 +428,7 @@ internal sealed class Dispatcher(Session session)
         {
             command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);
         }
-        else if (command.Duration >= SlowLog.MinClientTime)
+        else if (command.Duration >= ClientGroup.SlowCommandTime)
         {
             session.Group.LastSlowCommand.Record(session.Services.Cluster.Time);
         }

@@ -13,7 +13,7 @@ namespace Diststore.Server.Redis;
 /// Finds out whether a client has <i>taken over</i> (is now responsible for) the elements of its blocking pops. First,
 /// its machine must acknowledge the replies. That the socket has taken them is not enough: a paused process wakes up,
 /// and writes to a client that has left. But only Linux reports TCP acknowledgements. Second, the client sends its next
-/// command, or <see cref="PopDelivery.HoldTime"/> passes without a failure. Not thread-safe.
+/// command, or the wait for it (<see cref="PopDelivery.HoldTime"/>) ends without a failure. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
 /// <param name="stats">Counts the sent bytes after TLS encryption, as the socket does.</param>

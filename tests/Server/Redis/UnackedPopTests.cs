@@ -243,9 +243,14 @@ public sealed class UnackedPopTests
 
     // Celery asks for its next job, removes the record of the previous one, and only then reads the reply.
     [Theory]
-    [InlineData(false, "[]")]
-    [InlineData(true, "[a]")]
-    public async Task After_a_slow_write_a_job_is_held_until_the_next_write_has_its_outcome(bool fails, string left)
+    [InlineData(false, false, "[]")]
+    [InlineData(true, false, "[a]")]
+    [InlineData(false, true, "[a]")]
+    public async Task After_a_slow_write_a_job_is_held_until_the_next_write_has_its_outcome(
+        bool fails,
+        bool isNodePaused,
+        string left
+    )
     {
         var time = new TestTime();
         await using TestServer server = await StartForCeleryAsync(time, fails);
@@ -259,6 +264,7 @@ public sealed class UnackedPopTests
         time.FireAll(PopDelivery.HoldTime);
         await WaitUntilHeldAsync(time);
         Assert.StartsWith(fails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
+        time.Advance(isNodePaused ? 2 * PopDelivery.HoldTime : TimeSpan.Zero);
         time.FireAll(PopDelivery.HoldTime);
 
         await WaitUntilPopsResolvedAsync(server, time);

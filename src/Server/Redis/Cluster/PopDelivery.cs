@@ -3,7 +3,7 @@ namespace Diststore.Server.Redis.Cluster;
 /// <summary>The first thing that happens on a connection after the reply of a blocking pop.</summary>
 internal enum NextStep
 {
-    /// <summary>Nothing, for <see cref="PopDelivery.HoldTime"/>.</summary>
+    /// <summary>Nothing, until the wait has ended. See <see cref="PopDelivery.HoldTime"/>.</summary>
     Silence,
     Command,
     ClosedByClient,
