@@ -4,16 +4,22 @@ namespace Diststore.Server.Limits;
 internal enum ReservationMode
 {
     /// <summary>
-    /// For a caller that can pause its transfer and try again. The limit is three quarters of the budget. Otherwise
-    /// watchers, subscribers or long pipelines would get the requests of other clients refused.
+    /// For a watcher, which drops its page and reads it again. The limit is half of the budget, because pages leave
+    /// much garbage, and so that subscribers still get memory.
     /// </summary>
-    CanPause = 0,
+    CanReadAgain,
+
+    /// <summary>
+    /// For a caller that can pause its transfer and try again. The limit is three quarters of the budget. Otherwise
+    /// subscribers or long pipelines would get the requests of other clients refused.
+    /// </summary>
+    CanPause,
 
     /// <summary>Stalled clients are disconnected. If that is not enough, the reservation is refused.</summary>
-    CanBeRefused = 1,
+    CanBeRefused,
 
     /// <summary>The reservation is always counted, and any other client can be disconnected for it.</summary>
-    Forced = 2,
+    Forced,
 }
 
 /// <summary>
@@ -53,7 +59,12 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
                     return false;
                 }
 
-                long limit = mode == ReservationMode.CanPause ? maxBytes / 4 * 3 : maxBytes;
+                long limit = mode switch
+                {
+                    ReservationMode.CanReadAgain => maxBytes / 2,
+                    ReservationMode.CanPause => maxBytes / 4 * 3,
+                    _ => maxBytes,
+                };
                 bool fits = TryShrinkTo(limit - added, account, isForced);
                 if (!fits && !isForced)
                 {
