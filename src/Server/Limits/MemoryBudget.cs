@@ -4,22 +4,16 @@ namespace Diststore.Server.Limits;
 internal enum ReservationMode
 {
     /// <summary>
-    /// For a watcher, which drops its page and reads it again. The limit is half of the budget, because pages leave
-    /// much garbage, and so that subscribers still get memory.
-    /// </summary>
-    CanReadAgain,
-
-    /// <summary>
     /// For a caller that can pause its transfer and try again. The limit is three quarters of the budget. Otherwise
-    /// subscribers or long pipelines would get the requests of other clients refused.
+    /// watchers, subscribers or long pipelines would get the requests of other clients refused.
     /// </summary>
-    CanPause,
+    CanPause = 0,
 
     /// <summary>Stalled clients are disconnected. If that is not enough, the reservation is refused.</summary>
-    CanBeRefused,
+    CanBeRefused = 1,
 
     /// <summary>The reservation is always counted, and any other client can be disconnected for it.</summary>
-    Forced,
+    Forced = 2,
 }
 
 /// <summary>
@@ -59,12 +53,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
                     return false;
                 }
 
-                long limit = mode switch
-                {
-                    ReservationMode.CanReadAgain => maxBytes / 2,
-                    ReservationMode.CanPause => maxBytes / 4 * 3,
-                    _ => maxBytes,
-                };
+                long limit = mode == ReservationMode.CanPause ? maxBytes / 4 * 3 : maxBytes;
                 bool fits = TryShrinkTo(limit - added, account, isForced);
                 if (!fits && !isForced)
                 {

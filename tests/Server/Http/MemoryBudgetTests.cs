@@ -36,20 +36,6 @@ public sealed class MemoryBudgetTests
     }
 
     [Fact]
-    public void Watchers_leave_a_quarter_to_subscribers_and_both_leave_a_quarter_to_requests()
-    {
-        ClientAccount watcher = _budget.Occupy(Quarter);
-        Assert.True(watcher.TryReserve(Quarter, ReservationMode.CanReadAgain));
-        Assert.False(_budget.Occupy(0).TryReserve(1, ReservationMode.CanReadAgain));
-
-        ClientAccount subscriber = _budget.Occupy(0);
-        Assert.True(subscriber.TryReserve(Quarter, ReservationMode.CanPause));
-        Assert.False(subscriber.TryReserve(1, ReservationMode.CanPause));
-
-        Assert.True(_budget.Occupy(0).TryReserve(Quarter));
-    }
-
-    [Fact]
     public void The_longest_sum_of_waits_is_closed_first_and_only_after_two_seconds()
     {
         ClientAccount stopped = _budget.Occupy(Quarter);

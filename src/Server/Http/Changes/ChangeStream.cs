@@ -95,7 +95,7 @@ internal sealed class ChangeStream(
     private async Task<bool> ReadNextAsync(bool isLive, CancellationToken cancellationToken)
     {
         // Otherwise paused streams would keep the primary busy with pages that they drop.
-        if (!_account.TryReserve(_refusedBytes, ReservationMode.CanReadAgain))
+        if (!_account.TryReserve(_refusedBytes, ReservationMode.CanPause))
         {
             return true;
         }
@@ -130,7 +130,7 @@ internal sealed class ChangeStream(
 
     private void KeepIfFits(FeedPage page)
     {
-        if (_account.TryReserve(Math.Max(0, page.Bytes - _account.HeldBytes), ReservationMode.CanReadAgain))
+        if (_account.TryReserve(Math.Max(0, page.Bytes - _account.HeldBytes), ReservationMode.CanPause))
         {
             _page = page;
         }

@@ -12,5 +12,10 @@ internal sealed record FeedPage(ChangesResult Result, ChunkedBuffer Text, Resume
 {
     /// <summary>The memory that a stream reserves to send this page, in bytes.</summary>
     public long Bytes =>
-        Text.Length > ResponseWriter.PieceBytes ? Text.Length + ResponseWriter.BufferedBytes : Text.Length;
+        Text.Length > ResponseWriter.PieceBytes
+            ? Text.Length + ResponseWriter.BufferedBytes + GarbageBytes
+            : Text.Length;
+
+    // For the entries that were read, and for earlier pages. Limited, so that the largest value still fits.
+    private long GarbageBytes => Math.Min(Text.Length / 2, ChangesQuery.MaxBytes);
 }
