@@ -428,10 +428,6 @@ internal sealed class Dispatcher(Session session)
         {
             command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);
         }
-        else if (command.Duration >= ClientGroup.SlowCommandTime)
-        {
-            session.Group.LastSlowCommand.Record(session.Services.Cluster.Time);
-        }
 
         session.Services.Counters.OnFinished(command);
         session.Services.SlowLog.OnFinished(session, command);

@@ -105,12 +105,14 @@ internal sealed class PopDeliveryTracker(
         }
         else if (hasArrived == true)
         {
-            wasPaused |= await HoldAsync(next) >= MaxHoldTime;
+            wasPaused |= await HoldAsync(next);
 
-            // Celery reads the reply only after its previous write. If that was slow, its next write can still fail.
-            if (session.Group.LastSlowCommand.Age(time) < time.GetElapsedTime(popAt))
+            // Celery reads the reply only after its previous write. If writes are slow, its next one can still fail.
+            PipelineCoalescer writes = session.Services.Sender.Writes;
+            wasPaused |= await HoldAsync(Task.WhenAny(next, writes.LastSent));
+            if (writes.LastSlowRequest.Age(time) < time.GetElapsedTime(popAt))
             {
-                wasPaused |= await HoldAsync(next) >= MaxHoldTime;
+                wasPaused |= await HoldAsync(next);
             }
         }
 
@@ -126,12 +128,12 @@ internal sealed class PopDeliveryTracker(
         await earlier;
     }
 
-    // Returns the duration of the wait.
-    private async Task<TimeSpan> HoldAsync(Task<NextStep> next)
+    // Waits for a task, at most for HoldTime. Returns true if this process was paused meanwhile.
+    private async Task<bool> HoldAsync(Task until)
     {
         long began = time.GetTimestamp();
-        await next.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
-        return time.GetElapsedTime(began);
+        await until.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
+        return time.GetElapsedTime(began) >= MaxHoldTime;
     }
 
     private TimeSpan TimeSinceFailure()

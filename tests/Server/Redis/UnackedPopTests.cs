@@ -234,6 +234,12 @@ public sealed class UnackedPopTests
             default:
                 time.Advance(worker == "works" ? PopDelivery.HoldTime : 2 * PopDelivery.HoldTime);
                 time.FireAll(PopDelivery.HoldTime);
+                if (writeFails)
+                {
+                    await WaitUntilHeldAsync(time); // the write was slow too
+                    time.FireAll(PopDelivery.HoldTime);
+                }
+
                 break;
         }
 
@@ -269,6 +275,31 @@ public sealed class UnackedPopTests
 
         await WaitUntilPopsResolvedAsync(server, time);
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
+    }
+
+    // A worker on a busy machine begins the write that records its job late.
+    [Fact]
+    public async Task A_job_is_held_until_a_write_that_is_under_way_has_its_outcome()
+    {
+        var time = new TestTime();
+        await using TestServer server = await StartForCeleryAsync(time, writeFails: true, EndFirstWaitAsync);
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        await popping.SendAsync("RPUSH k a", "BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+
+        time.Advance(PopDelivery.HoldTime);
+        Assert.StartsWith("-UNKNOWN", await other.AskAsync("HSET unacked a 1"));
+        popping.Dispose();
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal("[a]", await other.AskAsync("LRANGE k 0 -1"));
+
+        Task EndFirstWaitAsync()
+        {
+            time.FireAll(PopDelivery.HoldTime);
+            return WaitUntilHeldAsync(time);
+        }
     }
 
     // A failover disconnects subscribers, even if no command fails. Celery then closes its other connections, without
@@ -556,7 +587,7 @@ public sealed class UnackedPopTests
     }
 
     // A write of "previous" is slow. A write of "unacked" can end with an unknown outcome.
-    private Task<TestServer> StartForCeleryAsync(TestTime time, bool writeFails) =>
+    private Task<TestServer> StartForCeleryAsync(TestTime time, bool writeFails, Func<Task>? beforeFailure = null) =>
         TestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
         {
             OnWrite = async request =>
@@ -564,6 +595,7 @@ public sealed class UnackedPopTests
                 string[] keys = request.Pipelines[0][0].AllKeys;
                 if (writeFails && keys is ["unacked"])
                 {
+                    await (beforeFailure?.Invoke() ?? Task.CompletedTask);
                     time.Advance(ClusterCalls.MaxWait);
                     return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
                 }

@@ -8,16 +8,11 @@ internal sealed class ClientGroup
 {
     private const int MaxMasterNames = 16;
 
-    public static readonly TimeSpan SlowCommandTime = TimeSpan.FromMilliseconds(250);
-
     private readonly Lock _lock = new();
     private volatile string[] _masterNames = []; // written under _lock
 
     /// <summary>The last time at which a connection got LOADING or UNKNOWN.</summary>
     public LastOccurrence LastFailure { get; } = new();
-
-    /// <summary>The last time at which a command succeeded after <see cref="SlowCommandTime"/> or more.</summary>
-    public LastOccurrence LastSlowCommand { get; } = new();
 
     /// <summary>
     /// The latest master names for which the connections have asked Sentinel. Most clients ignore the events for other

@@ -33,7 +33,6 @@ internal sealed class PipelineSender
     private readonly ClusterCalls _cluster;
     private readonly Random _random;
     private readonly int _maxValueBytes;
-    private readonly PipelineCoalescer _writes;
     private readonly PipelineCoalescer _queries;
     private readonly ReplyConfirmer _confirmer;
 
@@ -47,11 +46,13 @@ internal sealed class PipelineSender
         _maxValueBytes = maxValueBytes;
         _recentPosition = new RecentPosition(Time);
         _confirmer = new ReplyConfirmer(cluster);
-        _writes = new PipelineCoalescer(Time, SendCoalescedAsync);
+        Writes = new PipelineCoalescer(Time, SendCoalescedAsync);
         _queries = new PipelineCoalescer(Time, request =>
             SendQueryAsync(QueryOf([.. request.Pipelines]), request.Began)
         );
     }
+
+    public PipelineCoalescer Writes { get; }
 
     private TimeProvider Time => _cluster.Time;
 
@@ -83,7 +84,7 @@ internal sealed class PipelineSender
         }
 
         bool mayCoalesce = inDoubt is null && expectedCost == TimeSpan.Zero;
-        if (!mayCoalesce || await _writes.TrySendAsync(pipeline, began, clientGone) is not { } outcome)
+        if (!mayCoalesce || await Writes.TrySendAsync(pipeline, began, clientGone) is not { } outcome)
         {
             var request = new CommandRequest([pipeline], NewToken(), _maxValueBytes, expectedCost);
             outcome = (await SendUntilAnsweredAsync(request, began, clientGone)).Of(index: 0);
