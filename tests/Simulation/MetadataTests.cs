@@ -21,22 +21,19 @@ public sealed class MetadataTests(ITestOutputHelper output)
         (from, to) = (from * RunsPerSeed, to * RunsPerSeed);
         var runs = new ConcurrentBag<SimMetadata>();
         var failures = new ConcurrentBag<string>();
-        Parallel.ForEach(
-            Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering),
-            seed =>
+        Seeds.Run(from, to, seed =>
+        {
+            var register = new SimMetadata(seed);
+            try
             {
-                var register = new SimMetadata(seed);
-                try
-                {
-                    register.Run(FaultDuration);
-                    runs.Add(register);
-                }
-                catch (SimulationException exception)
-                {
-                    failures.Add(exception.Message);
-                }
+                register.Run(FaultDuration);
+                runs.Add(register);
             }
-        );
+            catch (SimulationException exception)
+            {
+                failures.Add(exception.Message);
+            }
+        });
         output.WriteLine(
             $"{runs.Sum(static run => run.Done)} appends, {runs.Sum(static run => run.VoterChanges)} changes of the voters, "
                 + $"{runs.Sum(static run => run.LostDisks)} lost and {runs.Sum(static run => run.RestoredDisks)} restored disks"

@@ -68,7 +68,7 @@ public sealed class ProtocolTests
     {
         // The rates of two clocks then differ by almost a fifth, the most that the read lease allows.
         var options = new SimOptions { MaxDrift = 0.09 };
-        Parallel.For(from, to, seed => new SimCluster(seed, options).RunReplacingPrimaryWithReadLease());
+        Seeds.Run(from, to, seed => new SimCluster(seed, options).RunReplacingPrimaryWithReadLease());
     }
 
     [Theory]
@@ -111,7 +111,7 @@ public sealed class ProtocolTests
     public void Writes_that_a_rolled_back_disk_loses_are_reported_and_kept(int from, int to)
     {
         int losses = 0;
-        Parallel.For(from, to, seed =>
+        Seeds.Run(from, to, seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             cluster.RunRollingBackDisks(rounds: 3);
@@ -123,13 +123,13 @@ public sealed class ProtocolTests
     [Theory]
     [MemberData(nameof(SeedRanges))]
     public void A_store_that_lacks_keys_is_not_elected(int from, int to) =>
-        Parallel.For(from, to, static seed =>
+        Seeds.Run(from, to, static seed =>
             new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 }).RunDamagingSameKeys()
         );
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
-    public void Masters_with_damaged_disks_repair_each_other(int from, int to) => Parallel.For(from, to, static seed =>
+    public void Masters_with_damaged_disks_repair_each_other(int from, int to) => Seeds.Run(from, to, static seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             if (seed % 4 == 0)
@@ -152,7 +152,7 @@ public sealed class ProtocolTests
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
-    public void Pipelines_of_commands_are_linearizable(int from, int to) => Parallel.For(from, to, static seed =>
+    public void Pipelines_of_commands_are_linearizable(int from, int to) => Seeds.Run(from, to, static seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             cluster.RunCommands(FaultDuration);
@@ -181,7 +181,7 @@ public sealed class ProtocolTests
     public void Collections_keep_their_elements_and_leave_no_pages(int from, int to)
     {
         var runs = new ConcurrentBag<SimCluster>();
-        Parallel.For(from, to, seed =>
+        Seeds.Run(from, to, seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             cluster.RunCollections(FaultDuration);
@@ -207,7 +207,7 @@ public sealed class ProtocolTests
     [Theory]
     [MemberData(nameof(SeedRanges))]
     public void Large_commands_cause_no_failover_and_no_unknown_outcome(int from, int to) =>
-        Parallel.For(from, to, static seed =>
+        Seeds.Run(from, to, static seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, HasLargeCommands = true });
             int views = cluster.RunLargeCommands(FaultDuration, hasFaults: false);
@@ -225,7 +225,7 @@ public sealed class ProtocolTests
     public void A_large_command_takes_effect_once_or_not_at_all_under_random_faults(int from, int to)
     {
         int done = 0;
-        Parallel.For(from, to, seed =>
+        Seeds.Run(from, to, seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, HasLargeCommands = true });
             cluster.RunLargeCommands(FaultDuration, hasFaults: true);
@@ -240,7 +240,7 @@ public sealed class ProtocolTests
     public void No_transfer_is_done_again_after_a_long_pause(int from, int to)
     {
         int lateAttempts = 0;
-        Parallel.For(from, to, seed =>
+        Seeds.Run(from, to, seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             cluster.RunLongPauses(FaultDuration);
@@ -256,23 +256,20 @@ public sealed class ProtocolTests
     {
         var rolledBack = new ConcurrentBag<(int Disks, int Refusals)>();
         var failures = new ConcurrentBag<string>();
-        Parallel.ForEach(
-            Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering),
-            seed =>
+        Seeds.Run(from, to, seed =>
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, RollsBackDisk = true });
+            try
             {
-                var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, RollsBackDisk = true });
-                try
-                {
-                    cluster.Run(SimFaults.RollbackDuration, localClients: 0);
-                }
-                catch (SimulationException e)
-                {
-                    failures.Add(e.ToString());
-                }
-
-                rolledBack.Add(cluster.RolledBack);
+                cluster.Run(SimFaults.RollbackDuration, localClients: 0);
             }
-        );
+            catch (SimulationException e)
+            {
+                failures.Add(e.ToString());
+            }
+
+            rolledBack.Add(cluster.RolledBack);
+        });
 
         Assert.True(
             failures.IsEmpty,
@@ -324,24 +321,21 @@ public sealed class ProtocolTests
     {
         var runs = new ConcurrentBag<Activity>();
         var failures = new ConcurrentBag<string>();
-        Parallel.ForEach(
-            Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering),
-            seed =>
+        Seeds.Run(from, to, seed =>
+        {
+            // Each seed runs on both storages of the registry in turn, over the kinds of runs.
+            var cluster = new SimCluster(seed, options with { UsesVoters = seed % 2 == 1 });
+            try
             {
-                // Each seed runs on both storages of the registry in turn, over the kinds of runs.
-                var cluster = new SimCluster(seed, options with { UsesVoters = seed % 2 == 1 });
-                try
-                {
-                    cluster.Run(FaultDuration);
-                }
-                catch (SimulationException e)
-                {
-                    failures.Add(e.ToString());
-                }
-
-                runs.Add(Activity.Of(cluster));
+                cluster.Run(FaultDuration);
             }
-        );
+            catch (SimulationException e)
+            {
+                failures.Add(e.ToString());
+            }
+
+            runs.Add(Activity.Of(cluster));
+        });
 
         Assert.True(
             failures.IsEmpty,

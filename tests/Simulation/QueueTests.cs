@@ -52,7 +52,7 @@ public sealed class QueueTests
     private static List<SimQueueClients> Run(int from, int to, Action<SimCluster> run)
     {
         var runs = new ConcurrentBag<SimQueueClients>();
-        Parallel.For(from, to, seed =>
+        Seeds.Run(from, to, seed =>
         {
             var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
             run(cluster);
