@@ -1,3 +1,7 @@
+using System.Buffers;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Http.Changes;
+using Diststore.Server.Http.Responses;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 
@@ -33,6 +37,17 @@ public sealed class MemoryBudgetTests
         account.Reset();
         Assert.True(account.TryReserve(5 * Quarter));
         Assert.False(account.TryReserve(1));
+    }
+
+    [Fact]
+    public void A_page_of_changes_reserves_for_its_garbage_but_fits_the_smallest_budget_for_its_value()
+    {
+        var text = new ChunkedBuffer();
+        text.Write(new byte[Quarter / 3 * 4]); // in base64
+        var page = new FeedPage(new ChangesResult(ChangesOutcome.Page, [], "n1"), text, default, IsEmpty: false);
+
+        Assert.True(page.BytesToReserve(budget: 256 * Quarter) > 1.5 * text.Length);
+        Assert.True(_budget.Occupy(1).TryReserve(page.BytesToReserve(_budget.MaxBytes), ReservationMode.CanPause));
     }
 
     [Fact]

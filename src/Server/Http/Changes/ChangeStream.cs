@@ -130,13 +130,14 @@ internal sealed class ChangeStream(
 
     private void KeepIfFits(FeedPage page)
     {
-        if (_account.TryReserve(Math.Max(0, page.Bytes - _account.HeldBytes), ReservationMode.CanPause))
+        long bytes = page.BytesToReserve(options.MaxClientMemory);
+        if (_account.TryReserve(Math.Max(0, bytes - _account.HeldBytes), ReservationMode.CanPause))
         {
             _page = page;
         }
         else
         {
-            _refusedBytes = page.Bytes;
+            _refusedBytes = bytes;
         }
     }
 

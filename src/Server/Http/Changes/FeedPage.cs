@@ -10,12 +10,12 @@ namespace Diststore.Server.Http.Changes;
 /// <param name="IsEmpty">True if the read has succeeded and found no change.</param>
 internal sealed record FeedPage(ChangesResult Result, ChunkedBuffer Text, ResumeToken Next, bool IsEmpty)
 {
-    /// <summary>The memory that a stream reserves to send this page, in bytes.</summary>
-    public long Bytes =>
+    /// <summary>
+    /// Returns the bytes that a stream reserves to send this page. They include its garbage, as far as the largest page
+    /// still fits into the budget.
+    /// </summary>
+    public long BytesToReserve(long budget) =>
         Text.Length > ResponseWriter.PieceBytes
-            ? Text.Length + ResponseWriter.BufferedBytes + GarbageBytes
+            ? Text.Length + ResponseWriter.BufferedBytes + Math.Min(Text.Length / 2, budget / 256)
             : Text.Length;
-
-    // For the entries that were read, and for earlier pages. Limited, so that the largest value still fits.
-    private long GarbageBytes => Math.Min(Text.Length / 2, ChangesQuery.MaxBytes);
 }
