@@ -108,9 +108,9 @@ internal sealed class PopDeliveryTracker(
             wasPaused |= await HoldAsync(next);
 
             // Celery reads the reply only after its previous write. If writes are slow, its next one can still fail.
-            PipelineCoalescer writes = session.Services.Sender.Writes;
-            wasPaused |= await HoldAsync(Task.WhenAny(next, writes.LastSent));
-            if (writes.LastSlowRequest.Age(time) < time.GetElapsedTime(popAt))
+            PipelineSender sender = session.Services.Sender;
+            wasPaused |= await HoldAsync(Task.WhenAny(next, sender.LastWrite));
+            if (sender.LastSlowWrite.Age(time) < time.GetElapsedTime(popAt))
             {
                 wasPaused |= await HoldAsync(next);
             }

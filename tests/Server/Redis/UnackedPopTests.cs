@@ -216,6 +216,7 @@ public sealed class UnackedPopTests
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
+        await Eventually.TrueAsync(() => time.HasTimer(Tick)); // the node has noted the time of the pop
         Assert.StartsWith(writeFails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
         await WaitUntilHeldAsync(time);
         Assert.Single(await server.UnackedPopsAsync());
@@ -278,28 +279,30 @@ public sealed class UnackedPopTests
     }
 
     // A worker on a busy machine begins the write that records its job late.
-    [Fact]
-    public async Task A_job_is_held_until_a_write_that_is_under_way_has_its_outcome()
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2 * PipelineCoalescer.MaxBytes)]
+    public async Task A_job_is_held_until_a_write_that_is_under_way_has_its_outcome(int bytes)
     {
         var time = new TestTime();
-        await using TestServer server = await StartForCeleryAsync(time, writeFails: true, EndFirstWaitAsync);
+        var mayFail = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using TestServer server = await StartForCeleryAsync(time, writeFails: true, mayFail.Task);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         await popping.SendAsync("RPUSH k a", "BLPOP k 0");
         await WaitUntilHeldAsync(time);
 
         time.Advance(PopDelivery.HoldTime);
-        Assert.StartsWith("-UNKNOWN", await other.AskAsync("HSET unacked a 1"));
+        Task<string> writing = other.AskAsync($"HSET unacked a {new string('x', bytes)}");
+        await Eventually.TrueAsync(() => !server.RedisServices.Sender.LastWrite.IsCompleted);
+        time.FireAll(PopDelivery.HoldTime);
+        await WaitUntilHeldAsync(time);
+        mayFail.SetResult();
+        Assert.StartsWith("-UNKNOWN", await writing);
         popping.Dispose();
 
         await WaitUntilPopsResolvedAsync(server, time);
         Assert.Equal("[a]", await other.AskAsync("LRANGE k 0 -1"));
-
-        Task EndFirstWaitAsync()
-        {
-            time.FireAll(PopDelivery.HoldTime);
-            return WaitUntilHeldAsync(time);
-        }
     }
 
     // A failover disconnects subscribers, even if no command fails. Celery then closes its other connections, without
@@ -587,7 +590,7 @@ public sealed class UnackedPopTests
     }
 
     // A write of "previous" is slow. A write of "unacked" can end with an unknown outcome.
-    private Task<TestServer> StartForCeleryAsync(TestTime time, bool writeFails, Func<Task>? beforeFailure = null) =>
+    private Task<TestServer> StartForCeleryAsync(TestTime time, bool writeFails, Task? mayFail = null) =>
         TestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
         {
             OnWrite = async request =>
@@ -595,7 +598,7 @@ public sealed class UnackedPopTests
                 string[] keys = request.Pipelines[0][0].AllKeys;
                 if (writeFails && keys is ["unacked"])
                 {
-                    await (beforeFailure?.Invoke() ?? Task.CompletedTask);
+                    await (mayFail ?? Task.CompletedTask);
                     time.Advance(ClusterCalls.MaxWait);
                     return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
                 }

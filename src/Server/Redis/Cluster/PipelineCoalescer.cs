@@ -25,17 +25,9 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest
     // The pipelines of a request have the deadline of the oldest one. So one that has waited this long must not join.
     private static readonly TimeSpan MaxAgeToJoin = TimeSpan.FromMilliseconds(100);
 
-    private static readonly TimeSpan SlowRequestTime = TimeSpan.FromMilliseconds(250);
-
     private readonly Lock _lock = new();
     private CoalescedRequest? _collecting; // guarded by _lock
-    private volatile Task _lastSent = Task.CompletedTask; // written under _lock
-
-    /// <summary>Ends when the latest request has its outcome.</summary>
-    public Task LastSent => _lastSent;
-
-    /// <summary>The last time at which a request ended after 250 ms or more, with any outcome.</summary>
-    public LastOccurrence LastSlowRequest { get; } = new();
+    private Task _lastSent = Task.CompletedTask; // guarded by _lock
 
     /// <summary>
     /// Sends a pipeline. Returns null if it needs a request of its own, because it is too large, old or costly.
@@ -116,11 +108,6 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<CoalescedRequest
         // An exception is not thrown here. SetFromTask passes it to the pipelines.
         Task<RequestOutcome> sending = send(request);
         await sending.IgnoreFailure();
-        if (time.GetElapsedTime(request.Began) >= SlowRequestTime)
-        {
-            LastSlowRequest.Record(time);
-        }
-
         request.Outcome.SetFromTask(sending);
     }
 }

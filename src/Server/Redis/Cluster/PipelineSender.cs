@@ -24,6 +24,7 @@ internal sealed class PipelineSender
     // are random, so pipelines need no fingerprint.
     private static readonly byte[] NoFingerprint = new byte[HashBytes];
 
+    private static readonly TimeSpan SlowWriteTime = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MinCostAlone = TimeSpan.FromMilliseconds(1);
     private static readonly Failure ExpiryPending = Failure.NothingDone(RefusalText.ExpiryPending);
 
@@ -33,8 +34,10 @@ internal sealed class PipelineSender
     private readonly ClusterCalls _cluster;
     private readonly Random _random;
     private readonly int _maxValueBytes;
+    private readonly PipelineCoalescer _writes;
     private readonly PipelineCoalescer _queries;
     private readonly ReplyConfirmer _confirmer;
+    private volatile Task<PipelineOutcome>? _lastWrite;
 
     /// <param name="cluster">The cluster.</param>
     /// <param name="random">Creates idempotency tokens. Must be thread-safe if sessions run on several threads.</param>
@@ -46,13 +49,17 @@ internal sealed class PipelineSender
         _maxValueBytes = maxValueBytes;
         _recentPosition = new RecentPosition(Time);
         _confirmer = new ReplyConfirmer(cluster);
-        Writes = new PipelineCoalescer(Time, SendCoalescedAsync);
+        _writes = new PipelineCoalescer(Time, SendCoalescedAsync);
         _queries = new PipelineCoalescer(Time, request =>
             SendQueryAsync(QueryOf([.. request.Pipelines]), request.Began)
         );
     }
 
-    public PipelineCoalescer Writes { get; }
+    /// <summary>The latest call of <see cref="WriteAsync"/>.</summary>
+    public Task LastWrite => _lastWrite ?? Task.CompletedTask;
+
+    /// <summary>The last time at which such a call ended late, with any outcome.</summary>
+    public LastOccurrence LastSlowWrite { get; } = new();
 
     private TimeProvider Time => _cluster.Time;
 
@@ -69,29 +76,12 @@ internal sealed class PipelineSender
     /// <param name="clientGone">
     /// Cancelled when the client has gone. That shortens the wait to <see cref="ClusterCalls.MaxWaitWithoutClient"/>.
     /// </param>
-    public async Task<PipelineOutcome> WriteAsync(
+    public Task<PipelineOutcome> WriteAsync(
         Command[] pipeline,
         IdempotencyToken? inDoubt = null,
         TimeSpan expectedCost = default,
         CancellationToken clientGone = default
-    )
-    {
-        long began = Time.GetTimestamp();
-
-        if (!await TryFenceAsync(inDoubt, began))
-        {
-            return new PipelineOutcome(Result: null, Failure.NothingDone(ClusterCalls.NoAnswer), inDoubt);
-        }
-
-        bool mayCoalesce = inDoubt is null && expectedCost == TimeSpan.Zero;
-        if (!mayCoalesce || await Writes.TrySendAsync(pipeline, began, clientGone) is not { } outcome)
-        {
-            var request = new CommandRequest([pipeline], NewToken(), _maxValueBytes, expectedCost);
-            outcome = (await SendUntilAnsweredAsync(request, began, clientGone)).Of(index: 0);
-        }
-
-        return await AfterMessagesAsync(outcome, began);
-    }
+    ) => _lastWrite = SendWriteAsync(pipeline, inDoubt, expectedCost, clientGone);
 
     /// <summary>Sends a large command once, and waits until it has ended. Its client cannot cancel it.</summary>
     /// <param name="command">The command.</param>
@@ -168,6 +158,39 @@ internal sealed class PipelineSender
         request.IsRepeat
             ? new(Results: null, Failure.Unknown(reason), request.IdempotencyToken)
             : new(Results: null, Failure.NothingDone(reason));
+
+    private async Task<PipelineOutcome> SendWriteAsync(
+        Command[] pipeline,
+        IdempotencyToken? inDoubt,
+        TimeSpan expectedCost,
+        CancellationToken clientGone
+    )
+    {
+        long began = Time.GetTimestamp();
+        try
+        {
+            if (!await TryFenceAsync(inDoubt, began))
+            {
+                return new PipelineOutcome(Result: null, Failure.NothingDone(ClusterCalls.NoAnswer), inDoubt);
+            }
+
+            bool mayCoalesce = inDoubt is null && expectedCost == TimeSpan.Zero;
+            if (!mayCoalesce || await _writes.TrySendAsync(pipeline, began, clientGone) is not { } outcome)
+            {
+                var request = new CommandRequest([pipeline], NewToken(), _maxValueBytes, expectedCost);
+                outcome = (await SendUntilAnsweredAsync(request, began, clientGone)).Of(index: 0);
+            }
+
+            return await AfterMessagesAsync(outcome, began);
+        }
+        finally
+        {
+            if (Time.GetElapsedTime(began) >= SlowWriteTime)
+            {
+                LastSlowWrite.Record(Time);
+            }
+        }
+    }
 
     // Otherwise an earlier request of the client could overwrite its next one.
     private async ValueTask<bool> TryFenceAsync(IdempotencyToken? inDoubt, long began) =>

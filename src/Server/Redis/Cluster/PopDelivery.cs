@@ -32,8 +32,8 @@ internal readonly record struct PopDelivery(
 )
 {
     /// <summary>
-    /// The wait for the client's next command; repeated once if writes are slow. Celery records a task by a write on
-    /// another connection, and drops the task if that fails. Each write has its outcome in this time.
+    /// The wait for the client's next command; up to three times if writes are slow. Celery records a task by a write
+    /// on another connection, and drops the task if that fails. Each write has its outcome in this time.
     /// </summary>
     public static readonly TimeSpan HoldTime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
 
