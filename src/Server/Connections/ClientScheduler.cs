@@ -42,6 +42,7 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
     {
         IDuplexPipe transport = connection.Transport;
         TrackedConnection? tracked = connection.Features.Get<TrackedConnection>();
+        connection.Features.Set(this);
         var output = new QueuedWriter(transport.Output, this, tracked);
         connection.Transport = new QueuedPipe(new QueuedReader(transport.Input, this), output);
         try
@@ -53,6 +54,12 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
             connection.Transport = transport;
         }
     }
+
+    /// <summary>Returns whether a flush of so many bytes on the calling thread would first wait for a worker.</summary>
+    public static bool QueuesFlushOf(long bytes) => bytes >= MinQueuedSendBytes && !_isWorkerThread;
+
+    /// <summary>Returns an awaitable that continues on this scheduler, at once if it is idle.</summary>
+    public SchedulerAwaitable Enter() => _runOrEnqueue;
 
     /// <summary>Returns an awaitable that continues on this scheduler, behind all queued work.</summary>
     public SchedulerAwaitable Yield() => _alwaysEnqueue;
@@ -214,7 +221,7 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
 
         public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
         {
-            if (inner.UnflushedBytes >= MinQueuedSendBytes && !_isWorkerThread)
+            if (QueuesFlushOf(inner.UnflushedBytes))
             {
                 return FlushOnSchedulerAsync(cancellationToken);
             }

@@ -1,7 +1,11 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Server.Connections;
+using Diststore.Server.Http.Responses;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.Http;
@@ -20,7 +24,8 @@ public sealed class FullBudgetTests : IAsyncLifetime
     {
         _server = await TestServer.StartAsync(
             options => (options.MaxValueBytes, options.MaxClientMemory) = (Unit, 8 * Unit),
-            _time
+            _time,
+            addRoutes: static app => app.MapGet("/busy", RespondWhileWorkersAreBusyAsync)
         );
         _memory = _server.Services.GetRequiredService<MemoryBudget>();
         _server.Store.Change(new Entry("a", new byte[Unit], null, new LogPosition(1, 1)));
@@ -70,5 +75,31 @@ public sealed class FullBudgetTests : IAsyncLifetime
         Assert.Equal(200, answer.Status);
         Assert.True(others.HasEnded);
         Assert.Equal(66, _server.Store.Replicated.Count);
+    }
+
+    [Theory]
+    [InlineData(16_380)]
+    [InlineData(ClientAccount.FreeBytes)]
+    public async Task A_short_response_that_waits_for_a_worker_needs_no_memory(int bytes)
+    {
+        _memory.Occupy(_memory.MaxBytes);
+        Answer answer = await _server.SendAsync("GET", "/busy", $"Bytes: {bytes}\r\n");
+        Assert.Equal((200, bytes), (answer.Status, answer.Body.Length));
+    }
+
+    private static async Task RespondWhileWorkersAreBusyAsync(HttpContext context)
+    {
+        await Task.Yield(); // leaves the worker, as a read from another node does
+        var scheduler = context.RequestServices.GetRequiredService<ClientScheduler>();
+        var release = new TaskCompletionSource();
+        for (int i = 0; i <= Environment.ProcessorCount; i++)
+        {
+            scheduler.Yield().OnCompleted(release.Task.Wait);
+        }
+
+        byte[] body = new byte[int.Parse(context.Request.Headers["Bytes"]!, provider: null)];
+        Task sending = ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: false);
+        release.SetResult();
+        await sending;
     }
 }

@@ -29,6 +29,9 @@ internal static class ResponseWriter
     /// </summary>
     public const int BufferedBytes = ClientPorts.ResponseBufferBytes + PieceBytes;
 
+    // More than the headers of any response, with the overhead of TLS.
+    private const int MaxHeaderBytes = 4 * 1024;
+
     /// <summary>
     /// Responds to a write request. After a success, sets the headers and lets <paramref name="writeSuccess"/> send the
     /// status and the body. <paramref name="requestedNode"/> is the node that the client named, if any. Only the error
@@ -213,7 +216,28 @@ internal static class ResponseWriter
             return fits ? SendPiecesAsync(response.BodyWriter, body) : Problems.WriteAsync(context, ApiProblem.Busy);
         }
 
-        ValueTask<FlushResult> write = response.BodyWriter.WriteAsync(body);
+        if (ClientScheduler.QueuesFlushOf(body.Length + MaxHeaderBytes))
+        {
+            return SendShortOnWorkerAsync(context, body, ignoresMemoryLimit);
+        }
+
+        return SendShortAsync(context, body, ignoresMemoryLimit);
+    }
+
+    // Waits for a worker before the write. Otherwise that wait would look like a client that does not read.
+    private static async Task SendShortOnWorkerAsync(
+        HttpContext context,
+        ReadOnlyMemory<byte> body,
+        bool ignoresMemoryLimit
+    )
+    {
+        await context.Features.GetRequiredFeature<ClientScheduler>().Enter();
+        await SendShortAsync(context, body, ignoresMemoryLimit);
+    }
+
+    private static Task SendShortAsync(HttpContext context, ReadOnlyMemory<byte> body, bool ignoresMemoryLimit)
+    {
+        ValueTask<FlushResult> write = context.Response.BodyWriter.WriteAsync(body);
         if (write.IsCompletedSuccessfully)
         {
             return Task.CompletedTask;
