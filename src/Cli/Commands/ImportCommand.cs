@@ -22,7 +22,7 @@ internal sealed class ImportCommand : ClusterCommand
 
     private readonly Option<bool> _dryRun = new("--dry-run")
     {
-        Description = "Only check each line, without the cluster. With --to, only report what cannot be copied.",
+        Description = "Only check each line, without the cluster. With --to, only report what an import would do.",
     };
     private readonly Option<int> _connections = new("--connections")
     {
@@ -54,7 +54,7 @@ internal sealed class ImportCommand : ClusterCommand
 
     private readonly Option<bool> _replace = new("--replace")
     {
-        Description = "With --to: accept a target that has keys. Overwrites or deletes all of them.",
+        Description = "With --to: accept a target that has keys. Overwrites or deletes them; try --dry-run first.",
     };
     private readonly Option<bool> _force = new("--force")
     {
@@ -184,7 +184,14 @@ internal sealed class ImportCommand : ClusterCommand
         string table = run.IsDryRun
             ? $"{counts.Copied:N0} keys to copy, {counts.Skipped:N0} to skip"
             : $"{counts.Copied:N0} keys copied, {counts.Skipped:N0} skipped, {comparison}";
-        await PrintAsync(parsed, counts, $"{counts.Copied}\t{counts.Skipped}\t{counts.Different}", table);
+        string plain = $"{counts.Copied}\t{counts.Skipped}\t{counts.Different}";
+        if (counts.Deleted is { } deleted)
+        {
+            table += $", {deleted:N0} to delete in the target";
+            plain += $"\t{deleted}";
+        }
+
+        await PrintAsync(parsed, counts, plain, table);
         return counts.Different > 0 ? ExitCode.Negative : ExitCode.Success;
     }
 

@@ -23,7 +23,8 @@ internal sealed record ImportOutput(long Imported, long Expired);
 internal sealed record IncrementOutput(string Key, long Number, string? Version);
 
 // In a dry run, Copied and Skipped are the numbers that an import would have. Different is null without a comparison.
-internal sealed record RedisImportOutput(long Copied, long Skipped, long? Different);
+// Deleted is null except in a dry run with --replace.
+internal sealed record RedisImportOutput(long Copied, long Skipped, long? Different, long? Deleted = null);
 
 internal sealed record WriteOutput(string Status, string Key, string? Version);
 

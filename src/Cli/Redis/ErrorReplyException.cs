@@ -14,5 +14,5 @@ internal sealed class ErrorReplyException(string message, RedisServerException c
     public bool Is(string beginning) => cause.Message.StartsWith(beginning, StringComparison.Ordinal);
 
     private static int CodeOf(RedisServerException error) =>
-        error.Message.Split(' ')[0] is "LOADING" or "UNKNOWN" ? ExitCode.Unavailable : ExitCode.Refused;
+        error.Message.Split(' ')[0] is "LOADING" or "BUSY" or "UNKNOWN" ? ExitCode.Unavailable : ExitCode.Refused;
 }

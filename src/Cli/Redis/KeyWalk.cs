@@ -1,6 +1,5 @@
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
-using StackExchange.Redis;
 
 namespace Diststore.Cli.Redis;
 
@@ -41,7 +40,7 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
         VisitPagesAsync(async page =>
         {
             KeyHeader?[] headers = await Task.WhenAll(
-                page.Select(key => server.RepeatAsync(() => HeaderWithSizeAsync(key)))
+                page.Select(key => server.RepeatAsync(() => server.HeadWithSizeAsync(key)))
             );
             IEnumerable<KeyName> missing = onMissing is null ? [] : page.Where((_, i) => headers[i] is null);
             List<Task> visits = [.. missing.Select(key => CountAsync(() => onMissing!(key)))];
@@ -108,27 +107,5 @@ internal sealed class KeyWalk(RedisServer server, Terminal terminal, string acti
     {
         await server.RepeatAsync(visit);
         Advance(keys: 1, bytes: 0);
-    }
-
-    private async Task<KeyHeader?> HeaderWithSizeAsync(KeyName key)
-    {
-        if (await server.CheckNameAsync(key) is not null || await server.HeadAsync(key) is not { } header)
-        {
-            return null;
-        }
-
-        try
-        {
-            RedisResult size =
-                header.Type == "string"
-                    ? await server.CallAsync(key.Database, "STRLEN", key.Bytes)
-                    : await server.CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
-            return header with { SizeBytes = (long?)size ?? 0 };
-        }
-        catch (ErrorReplyException error) when (error.Code == ExitCode.Refused)
-        {
-            // Hosted servers refuse MEMORY. The size is only a hint, so the key counts as large.
-            return header with { SizeBytes = PieceReader.PieceBytes + 1 };
-        }
     }
 }

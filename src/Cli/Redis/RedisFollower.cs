@@ -4,7 +4,13 @@ using Diststore.Cli.Invocation;
 namespace Diststore.Cli.Redis;
 
 /// <summary>Copies a source while programs write to it, until the user confirms that they have stopped.</summary>
-internal sealed class RedisFollower(RedisServer source, RedisImport import, Terminal terminal)
+internal sealed class RedisFollower(
+    RedisServer source,
+    ChangedNames changes,
+    SourceCheck sourceCheck,
+    RedisImport import,
+    Terminal terminal
+)
 {
     private static readonly TimeSpan RoundPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan ReportPeriod = TimeSpan.FromSeconds(10);
@@ -12,12 +18,10 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
     // A node reports a change within 2 s.
     private static readonly TimeSpan LastChangesTime = TimeSpan.FromSeconds(3);
 
-    private readonly ChangedNames _changes = new(source);
-
     /// <summary>Returns whether the user wants the comparison.</summary>
     public async Task<bool> RunAsync(Survey survey, CancellationToken cancellationToken)
     {
-        _changes.Subscribe();
+        changes.Subscribe();
         await CopyChangesAsync();
         TimeSpan groupsTime = await TimeAsync(import.CopyGroupsAsync);
         Task<bool> confirmation = ConfirmAsync(cancellationToken);
@@ -32,6 +36,10 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
                     $"following; expect {downtime.TotalSeconds:N0} s of downtime, and {survey.CompareSeconds:N0} s "
                         + "more for a comparison. Stop all writers. Then type compare, or finish for no comparison"
                 );
+                if (import.HasUnexpectedSkip)
+                {
+                    terminal.Report("a further key could not be copied; the import will compare both sides to name it");
+                }
             }
 
             await Task.WhenAny(confirmation, Task.Delay(RoundPause, TimeProvider.System, cancellationToken));
@@ -54,17 +62,9 @@ internal sealed class RedisFollower(RedisServer source, RedisImport import, Term
 
     private async Task CopyChangesAsync()
     {
-        byte[][]? names = await _changes.TakeAsync();
-        if (await source.RepeatAsync(source.MayHaveLostDataAsync))
-        {
-            // The target may have the only copy now.
-            throw new CommandFailedException(
-                ExitCode.Refused,
-                $"{source.Name} has restarted or lost its master, so check its data"
-            );
-        }
-
-        if (names is not null)
+        // The check also waits for the names of all earlier changes.
+        await source.RepeatAsync(sourceCheck.ConfirmAsync);
+        if (changes.Take() is { } names)
         {
             await import.CopyNamesAsync(names);
             return;

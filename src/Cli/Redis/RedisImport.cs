@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using Diststore.Cli.Invocation;
 
@@ -6,7 +7,13 @@ namespace Diststore.Cli.Redis;
 /// <summary>
 /// The steps of an import from one server to another: survey, copy and compare. Each can be repeated.
 /// </summary>
-internal sealed class RedisImport(RedisServer source, RedisServer target, TargetLimits limits, Terminal terminal)
+internal sealed class RedisImport(
+    RedisServer source,
+    RedisServer target,
+    CopyLimits limits,
+    TargetWriter writer,
+    Terminal terminal
+)
 {
     private const int ProbeLifetimeMilliseconds = 60_000;
 
@@ -16,10 +23,15 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     private const int CollectionOverheadBytes = 16;
     private const int StreamAttempts = 5;
 
-    private readonly bool _hasStreamCounters = source.Version.Major >= 7 && target.Version.Major >= 7;
+    // Further keys count as not reported, which only costs a comparison.
+    private const int MaxRememberedSkips = 100_000;
 
-    /// <summary>True if a copy has met a key that the target cannot take.</summary>
-    public bool HasSkipped { get; private set; }
+    private readonly ConcurrentDictionary<UInt128, bool> _reportedSkips = []; // by KeyName.Hash
+
+    /// <summary>
+    /// True if a copy has skipped a key that the survey has not reported, or whose former value is in the target.
+    /// </summary>
+    public bool HasUnexpectedSkip { get; private set; }
 
     /// <summary>Reads all of the source, and describes the keys that can be copied.</summary>
     /// <param name="unsupported">Receives the other keys.</param>
@@ -33,10 +45,15 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         await walk.VisitAsync(async key =>
         {
             long size = key.Name.Bytes.Length + (key.Type == "string" ? 0 : CollectionOverheadBytes);
-            string? reason = await target.CheckNameAsync(key.Name) ?? await ReadSourceAsync(walk, key, Measure);
+            string? reason = await ReadSourceAsync(walk, key, Measure);
             if (reason is not null)
             {
                 unsupported.Add(reason, key.Name);
+                if (unsupported.Count <= MaxRememberedSkips)
+                {
+                    _reportedSkips[key.Name.Hash] = true;
+                }
+
                 return;
             }
 
@@ -66,7 +83,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
 
         string probe = $"diststore-import-{Guid.NewGuid():N}";
         await target.CallAsync(0, "SET", probe, "", "PX", ProbeLifetimeMilliseconds);
-        bool isShared = (bool)await source.CallAsync(0, "EXISTS", probe);
+        bool isShared = (bool)await source.RepeatAsync(() => source.CallAsync(0, "EXISTS", probe));
         await target.CallAsync(0, "DEL", probe);
         return isShared;
     }
@@ -76,7 +93,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     /// </summary>
     public async Task<long> CopyAllAsync()
     {
-        await VisitOthersAsync("deleting", DeleteAsync);
+        await VisitOthersAsync("deleting", writer.DeleteAsync);
         long keys = 0;
         using var walk = new KeyWalk(source, terminal, "copying");
         await walk.VisitAsync(async key =>
@@ -100,7 +117,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         IEnumerable<int> databases = (await source.CountKeysAsync()).Keys.Union((await target.CountKeysAsync()).Keys);
         KeyName[] keys = [.. databases.SelectMany(database => names.Select(name => new KeyName(database, name)))];
         using var walk = new KeyWalk(source, terminal, "following") { Names = keys };
-        await walk.VisitAsync(key => TryCopyAsync(walk, key), DeleteAsync);
+        await walk.VisitAsync(key => TryCopyAsync(walk, key), writer.DeleteAsync);
     }
 
     /// <summary>Copies the streams that have consumer groups on either side.</summary>
@@ -117,57 +134,76 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         });
     }
 
-    /// <summary>Compares each key of the source with the target.</summary>
-    /// <param name="different">Receives the keys that differ.</param>
-    /// <param name="unsupported">Receives the keys that the target cannot take.</param>
-    public async Task CompareAsync(KeyFindings different, KeyFindings unsupported)
+    /// <summary>Compares all keys of both sides.</summary>
+    public async Task<Comparison> CompareAsync()
     {
-        using var walk = new KeyWalk(source, terminal, "comparing");
-        await walk.VisitAsync(async key =>
+        var comparison = new Comparison();
+        using (var walk = new KeyWalk(source, terminal, "comparing"))
         {
-            var digest = new Digest();
-            string? reason = await target.CheckNameAsync(key.Name) ?? await ReadSourceAsync(walk, key, digest.AddAsync);
-            if (reason is not null)
-            {
-                unsupported.Add(reason, key.Name);
-            }
-            else if (await FindDifferenceAsync(key, digest) is { } difference && !await HasExpiredAsync(key))
-            {
-                different.Add(difference, key.Name);
-            }
-        });
+            await walk.VisitAsync(key => CompareKeyAsync(walk, key, comparison));
+        }
+
+        await FindOthersAsync(comparison.Different, comparison.Kept);
+        return comparison;
     }
 
     /// <summary>Finds the keys that only the target has.</summary>
-    public Task FindOthersAsync(KeyFindings different) => VisitOthersAsync("comparing", async key =>
+    /// <param name="surplus">Receives the keys that a copy deletes.</param>
+    /// <param name="kept">Receives the keys that stay, because the source could not hold them.</param>
+    public Task FindOthersAsync(KeyFindings surplus, KeyFindings kept) => VisitOthersAsync("comparing", async key =>
         {
-            if (await target.HeadAsync(key) is { } header && !await HasExpiredAsync(header))
+            if (await writer.FindReasonToKeepAsync(key) is { } reason)
             {
-                different.Add("the source lacks the key", key);
+                kept.Add(reason, key);
+            }
+            else if (await target.HeadAsync(key) is { } header && !await HasExpiredAsync(header))
+            {
+                surplus.Add("the source lacks the key", key);
             }
         });
 
-    private async Task DeleteAsync(KeyName key)
+    private async Task CompareKeyAsync(KeyWalk walk, KeyHeader key, Comparison comparison)
     {
-        if (await target.CheckNameAsync(key) is null)
+        var digest = new Digest();
+        if (await ReadSourceAsync(walk, key, digest.AddAsync) is { } reason)
         {
-            await target.CallAsync(key.Database, "UNLINK", key.Bytes);
+            KeyFindings findings = await target.HasAsync(key.Name) ? comparison.Conflicts : comparison.Skipped;
+            findings.Add(reason, key.Name);
+            return;
+        }
+
+        if (await FindDifferenceAsync(key, digest) is not { } difference || await HasExpiredAsync(key))
+        {
+            return;
+        }
+
+        if (await writer.FindReasonToKeepAsync(key.Name) is { } reasonToKeep)
+        {
+            comparison.Conflicts.Add($"that value would not fit into the source: {reasonToKeep}", key.Name);
+        }
+        else
+        {
+            comparison.Different.Add(difference, key.Name);
         }
     }
 
-    // Returns false if the target cannot take the key.
+    // Returns false if the key is skipped.
     private async Task<bool> TryCopyAsync(KeyWalk walk, KeyHeader key)
     {
         for (int attempt = 1; ; attempt++)
         {
             try
             {
-                if (await TryCopyOnceAsync(walk, key))
+                if (await writer.CopyAsync(key, onPart => ReadSourceAsync(walk, key, onPart)) is null)
                 {
                     return true;
                 }
 
-                HasSkipped = true;
+                if (!_reportedSkips.ContainsKey(key.Name.Hash) || await target.HasAsync(key.Name))
+                {
+                    HasUnexpectedSkip = true;
+                }
+
                 return false;
             }
             catch (ErrorReplyException error) when (key.Type == "stream" && error.Is("ERR") && attempt < StreamAttempts)
@@ -177,30 +213,12 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         }
     }
 
-    private async Task<bool> TryCopyOnceAsync(KeyWalk walk, KeyHeader key)
-    {
-        if (await target.CheckNameAsync(key.Name) is not null)
-        {
-            return false;
-        }
-
-        var writer = new ValueWriter(target, key);
-        if (await ReadSourceAsync(walk, key, writer.WriteAsync) is not null)
-        {
-            await writer.DiscardAsync();
-            return false;
-        }
-
-        await writer.CompleteAsync();
-        return true;
-    }
-
     private async Task VisitOthersAsync(string activity, Func<KeyName, Task> visit)
     {
         using var walk = new KeyWalk(target, terminal, activity);
         await walk.VisitNamesAsync(async key =>
         {
-            if (await source.CheckNameAsync(key) is not null || await source.TypeAsync(key) == KeyHeader.NoType)
+            if (!await source.HasAsync(key))
             {
                 await visit(key);
             }
@@ -208,28 +226,12 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
     }
 
     // Passes on the parts of a value. Stops and returns the reason if the target cannot take the key.
-    private async Task<string?> ReadSourceAsync(KeyWalk walk, KeyHeader key, Func<ValuePart, ValueTask> onPart)
-    {
-        if (limits.Check(key) is { } keyReason)
+    private Task<string?> ReadSourceAsync(KeyWalk walk, KeyHeader key, Func<ValuePart, ValueTask> onPart) =>
+        limits.CheckValueAsync(key, part =>
         {
-            return keyReason;
-        }
-
-        var reader = new ValueReader(source, key, _hasStreamCounters);
-        await foreach (ValuePart part in reader.ReadAsync())
-        {
-            string? reason = reader.HasExpiringField ? "a field of the hash has an expiry time" : limits.Check(part);
-            if (reason is not null)
-            {
-                return reason;
-            }
-
-            await onPart(part);
             walk.Advance(keys: 0, part.SizeBytes);
-        }
-
-        return null;
-    }
+            return onPart(part);
+        });
 
     private async Task<string?> FindDifferenceAsync(KeyHeader key, Digest expected)
     {
@@ -244,7 +246,7 @@ internal sealed class RedisImport(RedisServer source, RedisServer target, Target
         }
 
         var digest = new Digest();
-        await foreach (ValuePart part in new ValueReader(target, key, _hasStreamCounters).ReadAsync())
+        await foreach (ValuePart part in new ValueReader(target, key, limits.HasStreamCounters).ReadAsync())
         {
             await digest.AddAsync(part);
         }

@@ -6,7 +6,7 @@ namespace Diststore.Cli.Redis;
 /// <summary>One <c>diststore import redis://SOURCE --to redis://TARGET</c>: its steps and its messages.</summary>
 internal sealed class RedisImportRun(RedisServer source, RedisServer target, Terminal terminal)
 {
-    private const string HowToRepeat = "Repeat the command with --replace";
+    private const string HowToRepeat = "Repeat the command with --replace, if the source still has its data";
     private const int MaxClockLeadSeconds = 5;
 
     // The first version with SET PXAT and XGROUP CREATECONSUMER.
@@ -27,15 +27,21 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
     /// <exception cref="CommandFailedException">The import was refused, or a server failed.</exception>
     public async Task<RedisImportOutput> RunAsync(CancellationToken cancellationToken)
     {
-        await CheckServersAsync();
-        TargetLimits limits = await TargetLimits.ReadAsync(target);
-        var import = new RedisImport(source, target, limits, terminal);
+        await source.RepeatAsync(CheckServersAsync);
+        CopyLimits limits = await CopyLimits.OfAsync(source, target);
+        CopyLimits wayBack = await CopyLimits.OfAsync(source: target, target: source);
+        ChangedNames? changes = Follows ? new ChangedNames(source) : null;
+        var sourceCheck = new SourceCheck(source, target, changes);
+        using var writer = new TargetWriter(source, target, wayBack, sourceCheck);
+        var import = new RedisImport(source, target, limits, writer, terminal);
         var unsupported = new KeyFindings();
         Survey survey = await import.SurveyAsync(unsupported);
+        await ReportSettingsAsync();
         Check(survey, unsupported, limits);
         if (IsDryRun)
         {
-            return new RedisImportOutput(survey.Keys, unsupported.Count, Different: 0);
+            long? deleted = Replaces ? await ReportDeletesAsync(import) : null;
+            return new RedisImportOutput(survey.Keys, unsupported.Count, Different: 0, deleted);
         }
 
         if (await import.SharesDataAsync())
@@ -46,26 +52,33 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         try
         {
             long copied;
-            if (Follows)
-            {
-                bool compares = await new RedisFollower(source, import, terminal).RunAsync(survey, cancellationToken);
-                copied = (await target.CountKeysAsync()).Values.Sum();
-
-                // Only the comparison names a key that the target can no longer take.
-                if (!compares && (IsForced || !import.HasSkipped))
-                {
-                    return new RedisImportOutput(copied, unsupported.Count, Different: null);
-                }
-            }
-            else
+            bool compares = true;
+            if (changes is null)
             {
                 copied = await import.CopyAllAsync();
             }
+            else
+            {
+                var follower = new RedisFollower(source, changes, sourceCheck, import, terminal);
+                compares = await follower.RunAsync(survey, cancellationToken);
+                copied = (await target.CountKeysAsync()).Values.Sum();
+            }
+
+            // A scan ends early if the source loses its data.
+            await source.RepeatAsync(sourceCheck.ConfirmAsync);
+
+            // Only the comparison names a key that the target can no longer take.
+            if (!compares && !import.HasUnexpectedSkip)
+            {
+                return new RedisImportOutput(copied, unsupported.Count, Different: null);
+            }
 
             terminal.Report($"copied {copied:N0} keys; comparing both sides");
-            return await CompareAsync(import, copied);
+            Comparison comparison = await import.CompareAsync();
+            await source.RepeatAsync(sourceCheck.ConfirmAsync);
+            return Report(comparison, copied);
         }
-        catch (Exception exception) when (Failures.Of(exception) is { } failure)
+        catch (Exception exception) when (exception is not SourceLostException && Failures.Of(exception) is { } failure)
         {
             // The code for an unavailable server would promise that nothing was changed.
             int code = failure.Code == ExitCode.Unavailable ? ExitCode.Unknown : failure.Code;
@@ -89,7 +102,7 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         }
 
         // Its data can be old or missing, and the comparison would find no difference.
-        if (source.Info("master_link_status") == "down")
+        if (source.History.IsLinkDown)
         {
             throw Refusal($"{source.Name} is a replica that is not in sync; name its master, or promote it");
         }
@@ -113,7 +126,7 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         }
     }
 
-    private void Check(Survey survey, KeyFindings unsupported, TargetLimits limits)
+    private void Check(Survey survey, KeyFindings unsupported, CopyLimits limits)
     {
         terminal.Report(
             $"{source.Name} has {survey.Keys:N0} keys with about {Bytes.Text(survey.StoredBytes)} to store; "
@@ -139,19 +152,48 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         }
     }
 
-    private async Task<RedisImportOutput> CompareAsync(RedisImport import, long copied)
+    private async Task ReportSettingsAsync()
     {
-        // Without --force, the survey has found no unsupported key. So such a key is new, and is a difference.
-        var different = new KeyFindings();
-        var skipped = new KeyFindings();
-        await import.CompareAsync(different, IsForced ? skipped : different);
-        await import.FindOthersAsync(different);
-        if (different.Count > 0)
+        if (target.IsDiststore && !source.IsDiststore)
         {
-            different.Report(terminal, "did not match");
+            string? flags = (string?)await source.SettingAsync(SettingsAdvice.KeyEventsSetting);
+            terminal.Report(SettingsAdvice.OfKeyEvents(flags));
+            terminal.Report(SettingsAdvice.OfEviction(source.Info("maxmemory_policy")));
+        }
+    }
+
+    // Returns the number of keys that an import would delete.
+    private async Task<long> ReportDeletesAsync(RedisImport import)
+    {
+        var surplus = new KeyFindings();
+        var kept = new KeyFindings();
+        await import.FindOthersAsync(surplus, kept);
+        kept.Report(terminal, "would stay in the target and would not fit into the source");
+        surplus.Report(terminal, "would be deleted in the target");
+        return surplus.Count;
+    }
+
+    private RedisImportOutput Report(Comparison comparison, long copied)
+    {
+        comparison.Report(terminal);
+        if (comparison.Different.Count > 0)
+        {
             terminal.Report($"the sides differ; stop all programs that write to either of them. {HowToRepeat}");
         }
 
-        return new RedisImportOutput(copied, skipped.Count, different.Count);
+        long skipped = comparison.Kept.Count + comparison.Conflicts.Count;
+        long different = comparison.Different.Count + comparison.Conflicts.Count;
+
+        // Without --force, the survey has found no unsupported key. So such a key is new, and is a difference.
+        if (IsForced)
+        {
+            skipped += comparison.Skipped.Count;
+        }
+        else
+        {
+            different += comparison.Skipped.Count;
+        }
+
+        return new RedisImportOutput(copied, skipped, different);
     }
 }

@@ -47,6 +47,9 @@ internal sealed class RedisServer : IAsyncDisposable
 
     public Version Version => Version.TryParse(Info("redis_version"), out Version? version) ? version : new(0, 0);
 
+    /// <summary>The history at the time of connecting.</summary>
+    public SourceHistory History { get; private set; } = null!;
+
     public int DatabaseCount { get; private set; }
 
     /// <summary>True from Redis 7 on. Older servers return only the time that a key has left.</summary>
@@ -85,7 +88,7 @@ internal sealed class RedisServer : IAsyncDisposable
         var server = new RedisServer(connection, name, cancellationToken);
         try
         {
-            await server.DescribeAsync();
+            await server.RepeatAsync(server.DescribeAsync);
             return server;
         }
         catch
@@ -104,14 +107,15 @@ internal sealed class RedisServer : IAsyncDisposable
     /// <summary>Sends a command before it returns, and completes with the reply.</summary>
     /// <exception cref="ErrorReplyException">The reply is an error.</exception>
     /// <exception cref="CommandFailedException">The server did not answer.</exception>
-    public async Task<RedisResult> CallAsync(int database, string command, params object[] arguments)
+    public Task<RedisResult> CallAsync(int database, string command, params object[] arguments) =>
+        AwaitReplyAsync(command, _connection.GetDatabase(database).ExecuteAsync(command, arguments));
+
+    /// <summary>Waits for a call of the library, and fails as <see cref="CallAsync"/> does.</summary>
+    public async Task<T> AwaitReplyAsync<T>(string command, Task<T> reply)
     {
         try
         {
-            return await _connection
-                .GetDatabase(database)
-                .ExecuteAsync(command, arguments)
-                .WaitAsync(_cancellationToken);
+            return await reply.WaitAsync(_cancellationToken);
         }
         catch (RedisServerException exception)
         {
@@ -162,21 +166,18 @@ internal sealed class RedisServer : IAsyncDisposable
         return result;
     }
 
-    /// <summary>Returns whether a Redis has restarted since the connection, or is a replica without a master.</summary>
-    public async Task<bool> MayHaveLostDataAsync()
-    {
-        Dictionary<string, string> now = await InfoAsync("default");
-        bool hasRestarted = !IsDiststore && now.GetValueOrDefault("run_id") != Info("run_id");
-        return hasRestarted || now.GetValueOrDefault("master_link_status") == "down";
-    }
+    /// <summary>Returns the history that the server has now.</summary>
+    public async Task<SourceHistory> ReadHistoryAsync() =>
+        SourceHistory.Of(await InfoAsync("default"))
+        ?? throw new CommandFailedException(ExitCode.Unavailable, $"{Name} gets no answer from its primary");
 
-    /// <summary>Returns a numeric setting, or null if the server does not tell it. Hosted ones often do not.</summary>
-    public async Task<long?> SettingAsync(string name)
+    /// <summary>Returns a setting, or null if the server does not tell it. Hosted ones often do not.</summary>
+    public async Task<RedisResult?> SettingAsync(string name)
     {
         try
         {
-            RedisResult pair = await CallAsync(0, "CONFIG", "GET", name);
-            return pair.Length == 2 ? (long)pair[1] : null;
+            RedisResult pair = await RepeatAsync(() => CallAsync(0, "CONFIG", "GET", name));
+            return pair.Length == 2 ? pair[1] : null;
         }
         catch (ErrorReplyException error) when (error.Is("ERR") || error.Is("NOPERM"))
         {
@@ -233,6 +234,15 @@ internal sealed class RedisServer : IAsyncDisposable
         }
     }
 
+    /// <summary>Returns whether all databases are empty. <see cref="Pattern"/> does not apply.</summary>
+    public async Task<bool> IsEmptyAsync()
+    {
+        // One call is enough for a server that has keys.
+        IEnumerable<int> used = await UsedDatabasesAsync();
+        return !used.Any() && (await CountKeysAsync()).Count == 0;
+    }
+
+    /// <summary>Returns whether a key matches <see cref="Pattern"/>.</summary>
     public async Task<bool> HasKeysAsync() =>
         await ScanAsync((await CountKeysAsync()).Keys).AnyAsync(static page => page.Length > 0);
 
@@ -260,8 +270,9 @@ internal sealed class RedisServer : IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the type of a key, or "none".</summary>
-    public async Task<string> TypeAsync(KeyName key) => (string)(await CallAsync(key.Database, "TYPE", key.Bytes))!;
+    /// <summary>Returns whether a key exists. It takes any name.</summary>
+    public async Task<bool> HasAsync(KeyName key) =>
+        await CheckNameAsync(key) is null && await TypeAsync(key) != KeyHeader.NoType;
 
     /// <summary>Returns whether a key is a stream with consumer groups.</summary>
     public async Task<bool> HasGroupsAsync(KeyName key)
@@ -292,6 +303,29 @@ internal sealed class RedisServer : IAsyncDisposable
         }
 
         return new KeyHeader(key, await type, time == Never ? null : await origin + time);
+    }
+
+    /// <summary>Returns the header of a key with its size, or null if the key does not exist.</summary>
+    public async Task<KeyHeader?> HeadWithSizeAsync(KeyName key)
+    {
+        if (await CheckNameAsync(key) is not null || await HeadAsync(key) is not { } header)
+        {
+            return null;
+        }
+
+        try
+        {
+            RedisResult size =
+                header.Type == "string"
+                    ? await CallAsync(key.Database, "STRLEN", key.Bytes)
+                    : await CallAsync(key.Database, "MEMORY", "USAGE", key.Bytes);
+            return header with { SizeBytes = (long?)size ?? 0 };
+        }
+        catch (ErrorReplyException error) when (error.Code == ExitCode.Refused)
+        {
+            // Hosted servers refuse MEMORY. The size is only a hint, so the key counts as large.
+            return header with { SizeBytes = PieceReader.PieceBytes + 1 };
+        }
     }
 
     /// <inheritdoc/>
@@ -354,6 +388,8 @@ internal sealed class RedisServer : IAsyncDisposable
         );
     }
 
+    private async Task<string> TypeAsync(KeyName key) => (string)(await CallAsync(key.Database, "TYPE", key.Bytes))!;
+
     // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
     private async Task<IEnumerable<int>> UsedDatabasesAsync()
     {
@@ -373,9 +409,10 @@ internal sealed class RedisServer : IAsyncDisposable
         }
 
         // Redis reads its files after a start. A new cluster elects its masters at the first command.
-        await RepeatAsync(() => CallAsync(0, "EXISTS", "key"));
+        await CallAsync(0, "EXISTS", "key");
         int usedCount = (await UsedDatabasesAsync()).DefaultIfEmpty().Max() + 1;
-        DatabaseCount = (int)(await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount));
+        DatabaseCount = (int?)await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount);
+        History = await ReadHistoryAsync();
         HasExactExpiry = await KnowsAsync("PEXPIRETIME", "key");
         HasFieldExpiry = await KnowsAsync("HPTTL", "key", "FIELDS", 1, "field");
     }

@@ -19,10 +19,14 @@ internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCou
     {
         Dictionary<string, RedisResult>[] groups = MapsOf(await InfoAsync("GROUPS"));
 
+        // The copy ends at this id. Otherwise it would never end while a writer is faster.
+        Dictionary<string, RedisResult> stream = (await InfoAsync("STREAM")).ToDictionary();
+        byte[] end = (byte[])stream["last-generated-id"]!;
+
         // Only XGROUP can create a stream without an entry.
         yield return GroupPart("CREATE", Placeholder, Zero, Ascii("MKSTREAM"));
         yield return GroupPart("DESTROY", Placeholder);
-        List<IAsyncEnumerable<(UInt128, ValuePart)>> sequences = [ReadEntriesAsync()];
+        List<IAsyncEnumerable<(UInt128, ValuePart)>> sequences = [ReadEntriesAsync(end)];
         foreach (Dictionary<string, RedisResult> group in groups)
         {
             byte[] name = (byte[])group["name"]!;
@@ -32,7 +36,7 @@ internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCou
                 yield return GroupPart("CREATECONSUMER", name, (byte[])consumer["name"]!);
             }
 
-            sequences.Add(ReadPendingAsync(name));
+            sequences.Add(ReadPendingAsync(name, end));
         }
 
         await foreach (ValuePart part in AddMissingEntriesAsync(MergeAsync(sequences)))
@@ -40,9 +44,7 @@ internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCou
             yield return part;
         }
 
-        // These figures are read last. Otherwise they could be lower than those of entries that were added meanwhile.
-        Dictionary<string, RedisResult> stream = (await InfoAsync("STREAM")).ToDictionary();
-        yield return new ValuePart("XSETID", (byte[])stream["last-generated-id"]!) { Options = CountersOf(stream) };
+        yield return new ValuePart("XSETID", end) { Options = CountersOf(stream) };
 
         // These come last, because Redis 8 limits ENTRIESREAD to the number of entries that were added.
         foreach (Dictionary<string, RedisResult> group in groups)
@@ -140,18 +142,18 @@ internal sealed class StreamParts(RedisServer server, KeyHeader key, bool hasCou
     private Task<RedisResult> InfoAsync(string subcommand, params byte[][] arguments) =>
         server.CallAsync(key.Name.Database, "XINFO", [subcommand, key.Name.Bytes, .. arguments]);
 
-    private IAsyncEnumerable<(UInt128, ValuePart)> ReadEntriesAsync() =>
+    private IAsyncEnumerable<(UInt128, ValuePart)> ReadEntriesAsync(byte[] end) =>
         ReadRangeAsync(
             "XRANGE",
-            static (start, count) => [start, "+", "COUNT", count],
+            (start, count) => [start, end, "COUNT", count],
             static entry => new ValuePart("XADD", [(byte[])entry[0]!, .. (byte[][])entry[1]!])
         );
 
     // A pending entry has the id, the consumer, the idle time and the number of deliveries.
-    private IAsyncEnumerable<(UInt128, ValuePart)> ReadPendingAsync(byte[] group) =>
+    private IAsyncEnumerable<(UInt128, ValuePart)> ReadPendingAsync(byte[] group, byte[] end) =>
         ReadRangeAsync(
             "XPENDING",
-            (start, count) => [group, start, "+", count],
+            (start, count) => [group, start, end, count],
             record => new ValuePart(
                 "XCLAIM",
                 [group, (byte[])record[1]!, Zero, (byte[])record[0]!, Ascii("RETRYCOUNT"), Ascii($"{(long)record[3]}")]

@@ -72,6 +72,9 @@ internal sealed class ValueReader(RedisServer server, KeyHeader key, bool hasStr
     private async IAsyncEnumerable<ValuePart> ReadListAsync()
     {
         var pieces = new PieceReader(server, key);
+
+        // The copy ends at this length. Otherwise it would never end while a writer is faster.
+        long length = (long)await server.CallAsync(key.Name.Database, "LLEN", key.Name.Bytes);
         long start = 0;
         byte[][] elements;
         do
@@ -82,7 +85,7 @@ internal sealed class ValueReader(RedisServer server, KeyHeader key, bool hasStr
             {
                 yield return new ValuePart("RPUSH", element);
             }
-        } while (elements.Length == pieces.AskedCount);
+        } while (elements.Length == pieces.AskedCount && start < length);
     }
 
     // A scan repeats an element only if the collection shrinks meanwhile, and then the sides differ anyway.

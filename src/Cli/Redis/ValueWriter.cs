@@ -1,6 +1,8 @@
 namespace Diststore.Cli.Redis;
 
-/// <summary>Replaces one key of the target. Joins elements into commands, and pipelines the commands.</summary>
+/// <summary>
+/// Writes a string, or a collection that the target lacks. Joins elements into commands, and pipelines the commands.
+/// </summary>
 internal sealed class ValueWriter(RedisServer target, KeyHeader key)
 {
     // Each element of a hash or set can change another page, and a node writes each changed page once for a command. So
@@ -19,7 +21,9 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     private long _bytesInFlight;
     private int _elementsInFlight;
     private long _storedBytes;
-    private bool _hasBegun;
+
+    /// <summary>True after the first call of <see cref="WriteAsync"/>.</summary>
+    public bool HasParts { get; private set; }
 
     private int ElementsPerCommand =>
         _storedBytes <= MaxStoredBytesForLongCommands ? ElementsPerLongCommand : ElementsPerShortCommand;
@@ -27,14 +31,13 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     /// <summary>Writes the next part, at the latest in <see cref="CompleteAsync"/>.</summary>
     public async ValueTask WriteAsync(ValuePart part)
     {
+        HasParts = true;
         if (key.Type == "string")
         {
-            _hasBegun = true;
             Send(part with { Options = key.ExpiresAt is { } time ? ["PXAT", time] : [] });
             return;
         }
 
-        Begin();
         if (_elements.Count >= ElementsPerCommand || _elementBytes + part.SizeBytes > PieceReader.PieceBytes)
         {
             SendElements();
@@ -64,7 +67,6 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     /// <summary>Waits until the target has the value and its expiry time.</summary>
     public Task CompleteAsync()
     {
-        Begin();
         SendElements();
 
         // The expiry time comes last. Otherwise the key could expire, and the next element would create it again.
@@ -79,18 +81,12 @@ internal sealed class ValueWriter(RedisServer target, KeyHeader key)
     /// <summary>Deletes the key with the parts that were written.</summary>
     public Task DiscardAsync()
     {
-        Send(new ValuePart("UNLINK"));
-        return WaitAsync();
-    }
-
-    // The key may exist from an earlier run.
-    private void Begin()
-    {
-        if (!_hasBegun)
+        if (HasParts)
         {
-            _hasBegun = true;
             Send(new ValuePart("UNLINK"));
         }
+
+        return WaitAsync();
     }
 
     private void SendElements()

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.IO.Pipelines;
 using System.Text;
+using System.Text.RegularExpressions;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Redis;
 using Diststore.Tests.Common;
@@ -27,7 +28,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     public async Task InitializeAsync()
     {
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
-        _redis = await RealRedis.StartAsync("--enable-debug-command", "yes");
+        _redis = await RealRedis.StartAsync("--enable-debug-command", "yes", "--repl-diskless-sync", "no");
         _node = await DiststoreTestNode.StartWithRedisAsync();
     }
 
@@ -104,7 +105,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     public async Task Finish_names_a_key_that_has_become_too_large_and_no_two_names_count_as_one()
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
-        Task<CliRun> import = await BeginFollowingAsync(_node.RedisPort);
+        Task<CliRun> import = await BeginFollowingAsync(_redis.Port, _node.RedisPort);
 
         await source.SendAsync("MSET 7 a 7.0 b", $"SETRANGE large {5 << 20} x");
         await TypeAsync("finish");
@@ -119,7 +120,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
         await source.AskAsync("SET a 1");
-        Task<CliRun> import = await BeginFollowingAsync(_node.RedisPort);
+        Task<CliRun> import = await BeginFollowingAsync(_redis.Port, _node.RedisPort);
 
         await source.WriteAsync(Wire.Encode("DEBUG CRASH-AND-RECOVER"));
 
@@ -130,20 +131,136 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     }
 
     [SkippableFact]
+    public async Task A_source_that_restarts_empty_during_a_round_destroys_nothing()
+    {
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        await AssertLossDestroysNothingAsync(source, _redis.Port, "has restarted", async () =>
+        {
+            await source.WriteAsync(Wire.Encode("DEBUG CRASH-AND-RECOVER"));
+            Assert.Null(await source.ReadAsync());
+        });
+    }
+
+    [SkippableFact]
+    public async Task A_replica_whose_master_restarts_empty_during_a_round_destroys_nothing()
+    {
+        using RealRedis redis = await RealRedis.StartAsync("--replicaof", "127.0.0.1", $"{_redis.Port}");
+        using Wire replica = await Wire.ConnectAsync(redis.Port);
+        using Wire master = await Wire.ConnectAsync(_redis.Port);
+        await WaitForInfoAsync(replica, "master_link_status:up");
+        await AssertLossDestroysNothingAsync(master, redis.Port, "has lost its master", async () =>
+        {
+            await master.WriteAsync(Wire.Encode("DEBUG CRASH-AND-RECOVER"));
+            await Eventually.TrueAsync(async () => await replica.AskAsync("DBSIZE") == ":0");
+            await WaitForInfoAsync(replica, "master_link_status:up");
+        });
+    }
+
+    [SkippableTheory]
+    [InlineData("FLUSHALL")]
+    [InlineData("FLUSHDB", "RPUSH queue new")]
+    [InlineData("CLIENT KILL TYPE pubsub", "FLUSHALL")]
+    public async Task A_flush_of_all_keys_during_a_round_destroys_nothing(params string[] commands)
+    {
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        await AssertLossDestroysNothingAsync(source, _redis.Port, "has lost all its keys", () =>
+            source.SendAsync(commands)
+        );
+    }
+
+    [SkippableFact]
+    public async Task Another_cluster_has_another_history()
+    {
+        await using DiststoreTestNode other = await DiststoreTestNode.StartWithRedisAsync();
+        await using RedisServer first = await ConnectAsync(_node.RedisPort);
+        await using RedisServer second = await ConnectAsync(other.RedisPort);
+
+        Assert.Null((await first.ReadHistoryAsync()).FindBreakSince(first.History));
+        Assert.Contains("another cluster", second.History.FindBreakSince(first.History), StringComparison.Ordinal);
+    }
+
+    [SkippableFact]
+    public async Task A_busy_source_is_awaited_and_the_delete_of_its_last_key_is_followed()
+    {
+        using Wire source = await Wire.ConnectAsync(_redis.Port);
+        await source.SendAsync("SET last 1", "CONFIG SET lua-time-limit 10");
+        Task<CliRun> import = await BeginFollowingAsync(_redis.Port, _node.RedisPort);
+
+        // This is longer than the pause between two rounds.
+        const string Script = "local stop = redis.call('TIME')[1] + 3 while redis.call('TIME')[1] + 0 < stop do end";
+        await Eventually.TrueAsync(async () =>
+        {
+            string[] replies = await source.SendAsync($"EVAL {Wire.Quote(Script)} 0", "INFO errorstats");
+            return replies[1].Contains("BUSY", StringComparison.Ordinal);
+        });
+        await source.AskAsync("DEL last");
+        await TypeAsync("compare");
+
+        CliRun run = await import;
+        Assert.Equal((ExitCode.Success, "0\t0\t0\n"), (run.Code, run.Output));
+    }
+
+    [SkippableFact]
+    public async Task With_force_a_key_that_no_longer_fits_keeps_its_value_and_is_named()
+    {
+        Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
+        using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8);
+        using Wire source = await Wire.ConnectAsync(redis.Port);
+        await source.SendAsync("SET string old", "HSET hash field old");
+        Task<CliRun> import = await BeginFollowingAsync(redis.Port, _node.RedisPort, "--force");
+
+        await source.SendAsync($"SETRANGE string {5 << 20} x", "HEXPIRE hash 999 FIELDS 1 field");
+        await TypeAsync("finish");
+
+        CliRun run = await import;
+        using Wire target = await Wire.ConnectAsync(_node.RedisPort);
+        Assert.Equal(["old", "old"], await target.SendAsync("GET string", "HGET hash field"));
+        Assert.Equal((ExitCode.Negative, "2\t2\t2\n"), (run.Code, run.Output));
+        Assert.Matches("kept the former value.*expiry time:\n  database 0: hash", run.Error);
+        Assert.Matches("kept the former value.*MaxValueBytes.:\n  database 0: string", run.Error);
+    }
+
+    [SkippableTheory]
+    [InlineData("stream", "XADD key MAXLEN 3000 * job 1")]
+    [InlineData("list", "RPUSH key job")]
+    public async Task The_read_of_a_value_does_not_chase_a_faster_writer(string type, string append)
+    {
+        using Wire writer = await Wire.ConnectAsync(_redis.Port);
+        await writer.SendAsync(Enumerable.Repeat(append, 2000));
+        await using RedisServer server = await ConnectAsync(_redis.Port);
+        var key = new KeyHeader(new KeyName(0, "key"u8.ToArray()), type, ExpiresAt: null);
+
+        int count = 0;
+        await foreach (ValuePart part in new ValueReader(server, key, hasStreamCounters: true).ReadAsync())
+        {
+            if (part.Command is "XADD" or "RPUSH")
+            {
+                count++;
+                Assert.InRange(count, 1, 2000);
+                await writer.SendAsync(append, append);
+            }
+        }
+
+        Assert.Equal(2000, count);
+    }
+
+    [SkippableFact]
     public async Task A_stream_that_is_replaced_during_its_copy_is_copied_again()
     {
         using RealRedis other = await RealRedis.StartAsync();
         using Wire source = await Wire.ConnectAsync(_redis.Port);
         using Wire target = await Wire.ConnectAsync(other.Port);
-        Task<CliRun> import = await BeginFollowingAsync(other.Port);
+        Task<CliRun> import = await BeginFollowingAsync(_redis.Port, other.Port);
 
-        // The copy stops after it has read the entries, and before it reads the last id.
+        // The copy stops after the first piece. The new stream has more entries than the former one ever had.
         await target.AskAsync("CLIENT PAUSE 60000 WRITE");
-        await source.SendAsync(["MULTI", .. Enumerable.Repeat("XADD stream * job old", 500), "EXEC"]);
-        await Eventually.TrueAsync(async () =>
-            (await source.AskAsync("INFO commandstats")).Contains("cmdstat_xrange", StringComparison.Ordinal)
-        );
-        await source.SendAsync("DEL stream", "XADD stream 1-1 job new");
+        await source.SendAsync([
+            "MULTI",
+            .. Enumerable.Range(1, 1500).Select(static i => $"XADD stream {i}-0 job old"),
+            "EXEC",
+        ]);
+        await WaitForInfoAsync(source, "cmdstat_xrange");
+        await source.SendAsync(["DEL stream", .. Enumerable.Repeat("XADD stream 1001-* job new", 600)]);
         await target.AskAsync("CLIENT UNPAUSE");
         await TypeAsync("compare");
 
@@ -162,16 +279,10 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
             "+OK",
             await source.AskAsync($"CONFIG SET client-output-buffer-limit {Wire.Quote("pubsub 0 0 0")}")
         );
-        await using RedisServer server = await RedisServer.ConnectAsync(
-            RedisAddress.Parse($"redis://127.0.0.1:{_redis.Port}", "source"),
-            "source",
-            new DiststoreClientOptions { Timeout = Eventually.Timeout, AttemptTimeout = Eventually.Timeout },
-            subscribes: true,
-            CancellationToken.None
-        );
+        await using RedisServer server = await ConnectAsync(_redis.Port);
         var changes = new ChangedNames(server);
         changes.Subscribe();
-        Assert.Null(await changes.TakeAsync());
+        Assert.Null(await TakeAsync());
 
         string mebibyte = new('k', 1 << 20);
         for (int i = 0; i < written; i++)
@@ -179,9 +290,51 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
             await source.AskAsync($"SET {i}{mebibyte} 1");
         }
 
-        Assert.Equal(collected, (await changes.TakeAsync())?.Length);
+        Assert.Equal(collected, (await TakeAsync())?.Length);
         await source.AskAsync("SET later 1");
-        Assert.Equal(["later"u8.ToArray()], await changes.TakeAsync());
+        Assert.Equal(["later"u8.ToArray()], await TakeAsync());
+
+        async Task<byte[][]?> TakeAsync()
+        {
+            await server.RepeatAsync(changes.WasEmptiedAsync);
+            return changes.Take();
+        }
+    }
+
+    private static Task<RedisServer> ConnectAsync(int port) =>
+        RedisServer.ConnectAsync(
+            RedisAddress.Parse($"redis://127.0.0.1:{port}", "source"),
+            "source",
+            new DiststoreClientOptions { Timeout = Eventually.Timeout, AttemptTimeout = Eventually.Timeout },
+            subscribes: true,
+            CancellationToken.None
+        );
+
+    private static Task WaitForInfoAsync(Wire server, string pattern) =>
+        Eventually.TrueAsync(async () => Regex.IsMatch(await server.AskAsync("INFO all"), pattern), () => pattern);
+
+    // Holds the import in a round with changes of all keys, while the source loses its data.
+    private async Task AssertLossDestroysNothingAsync(Wire master, int from, string message, Func<Task> lose)
+    {
+        const int Count = 3 * RedisServer.KeysPerScan;
+        string setAll = $"MSET {string.Join(' ', Enumerable.Range(0, Count).Select(static i => $"key-{i} kept"))}";
+        using RealRedis other = await RealRedis.StartAsync();
+        using Wire target = await Wire.ConnectAsync(other.Port);
+        Task<CliRun> import = await BeginFollowingAsync(from, other.Port);
+        await master.SendAsync(setAll, "RPUSH queue a b");
+        await WaitForInfoAsync(target, $"keys={Count + 1},");
+        await target.AskAsync("CLIENT PAUSE 60000 WRITE");
+        await master.AskAsync(setAll);
+        await WaitForInfoAsync(target, "\nblocked_clients:1");
+
+        await lose();
+        await target.AskAsync("CLIENT UNPAUSE");
+        await TypeAsync("compare");
+
+        CliRun run = await import;
+        Assert.Equal([$":{Count + 1}", "[a b]"], await target.SendAsync("DBSIZE", "LRANGE queue 0 -1"));
+        Assert.True(run.Code == ExitCode.Refused && run.Error.Contains(message, StringComparison.Ordinal), run.Error);
+        Assert.DoesNotContain("Repeat the command", run.Error, StringComparison.Ordinal);
     }
 
     // Reads every key that the test can have written.
@@ -213,18 +366,19 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
         return await wire.SendAsync(reads);
     }
 
-    private Task<CliRun> FollowAsync(int from, int to) =>
-        new Surroundings { Input = _input.Reader.AsStream(), Error = _messages }.RunAsync(
+    private Task<CliRun> FollowAsync(int from, int to, params string[] options) =>
+        new Surroundings { Input = _input.Reader.AsStream(), Error = _messages }.RunAsync([
             "import",
             $"redis://127.0.0.1:{from}",
             "--to",
             $"redis://127.0.0.1:{to}",
-            "--follow"
-        );
+            "--follow",
+            .. options,
+        ]);
 
-    private async Task<Task<CliRun>> BeginFollowingAsync(int to)
+    private async Task<Task<CliRun>> BeginFollowingAsync(int from, int to, params string[] options)
     {
-        Task<CliRun> import = FollowAsync(_redis.Port, to);
+        Task<CliRun> import = FollowAsync(from, to, options);
         await Eventually.TrueAsync(() => import.IsCompleted || _messages.Count("following;") > 0);
         return import;
     }

@@ -209,6 +209,90 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
+    public async Task The_way_back_keeps_the_keys_that_force_has_skipped()
+    {
+        Skip.If(RealRedis.Version8 is null, "REDIS_8_SERVER names no program");
+        using RealRedis redis = await RealRedis.StartProgramAsync(RealRedis.Version8, "--databases", "17");
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(
+            redis.Port,
+            $"MSET stays 1 done 1 {new string('k', 1025)} 1",
+            $"SETRANGE string {5 * MiB} x",
+            $"RPUSH list a {new string('x', 5 * MiB)}",
+            "SET far 1 EXAT 253402300800",
+            "HSETEX hash EX 999 FIELDS 1 a 1",
+            "VADD vector VALUES 1 1 a",
+            "SELECT 16",
+            "SET beyond 1"
+        );
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort, "--force"), ExitCode.Success, "2\t7\t0\n");
+        await SendAsync(node.RedisPort, "DEL done");
+
+        CliRun back = await ImportAsync(node.RedisPort, redis.Port, "--replace");
+
+        Assert.Equal(
+            [":0", ":7", "+OK", ":1"],
+            await SendAsync(redis.Port, "EXISTS done", "DBSIZE", "SELECT 16", "DBSIZE")
+        );
+        AssertRun(back, ExitCode.Success, "1\t7\t0\n", "stayed in the target");
+
+        // A program has missed the list, and has begun a new one.
+        await SendAsync(node.RedisPort, "RPUSH list new");
+        back = await ImportAsync(node.RedisPort, redis.Port, "--replace");
+        AssertRun(back, ExitCode.Negative, "1\t7\t1\n", "1 key kept the former value in the target");
+        Assert.Equal([":2"], await SendAsync(redis.Port, "LLEN list"));
+    }
+
+    [SkippableTheory]
+    [InlineData(5, 0, ExitCode.Negative)]
+    [InlineData(3, 2 * MiB, ExitCode.Refused)]
+    public async Task A_value_that_stays_incomplete_does_not_replace_the_former_one(int lastMiB, int quota, int code)
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(quotaBytes: quota);
+        await SendAsync(redis.Port, $"RPUSH list {Numbers(15_000)} {new string('x', lastMiB * MiB)} end");
+        await SendAsync(node.RedisPort, "RPUSH list former");
+
+        CliRun run = await ImportAsync(redis.Port, node.RedisPort, "--replace", "--force");
+
+        Assert.Equal(["[former]", "[list]"], await SendAsync(node.RedisPort, "LRANGE list 0 1", "KEYS *"));
+        Assert.True(run.Code == code, run.Error);
+    }
+
+    [SkippableFact]
+    public async Task The_dry_run_names_the_keys_that_would_go_and_the_settings_to_carry_over()
+    {
+        using RealRedis redis = await RealRedis.StartAsync(
+            "--notify-keyspace-events",
+            "Exm",
+            "--maxmemory-policy",
+            "allkeys-lru"
+        );
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, "SET both new");
+        await SendAsync(node.RedisPort, "MSET both old one 1 two 2");
+
+        CliRun run = await ImportAsync(redis.Port, node.RedisPort, "--replace", "--dry-run");
+
+        AssertRun(run, ExitCode.Success, "1\t0\t0\t2\n", "2 keys would be deleted in the target");
+        Assert.Matches("CONFIG SET notify-keyspace-events 'xE' .* lacks the events 'm'", run.Error);
+        Assert.Matches("maxmemory-policy allkeys-lru; .*Redis:EvictableDatabases", run.Error);
+        Assert.Equal(["[old 1 2]"], await SendAsync(node.RedisPort, "MGET both one two"));
+    }
+
+    [SkippableFact]
+    public async Task A_source_that_is_flushed_before_the_comparison_gets_no_advice_to_repeat()
+    {
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        await SendAsync(redis.Port, "SET a 1");
+
+        CliRun run = await ImportWithPauseAsync(redis.Port, node.RedisPort, () => SendAsync(redis.Port, "FLUSHALL"));
+
+        AssertRun(run, ExitCode.Refused, "", "the target may now have the only copy");
+    }
+
+    [SkippableFact]
     public async Task A_higher_limit_of_the_node_allows_a_larger_string()
     {
         using RealRedis redis = await RealRedis.StartAsync();

@@ -74,6 +74,7 @@ public sealed record KeyCounts([property: Id(0)] long[] Values)
 /// <param name="EventFlags">The cluster's flags for keyspace events.</param>
 /// <param name="ExpiredKeys">The keys that the primary has removed for their expiry since it took its role.</param>
 /// <param name="PeakBytes">The highest <paramref name="LiveBytes"/> since the primary took its role.</param>
+/// <param name="Timeline">The id of the primary's timeline.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keytotals")]
 public sealed record KeyTotals(
     [property: Id(0)] KeyCounts Counts,
@@ -84,5 +85,6 @@ public sealed record KeyTotals(
     [property: Id(5)] int[] EvictableDatabases,
     [property: Id(6)] KeyEventMask EventFlags = KeyEventMask.None,
     [property: Id(7)] long ExpiredKeys = 0,
-    [property: Id(8)] long PeakBytes = 0
+    [property: Id(8)] long PeakBytes = 0,
+    [property: Id(9)] Guid Timeline = default
 );

@@ -81,7 +81,8 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             [.. context.Settings.EvictableDatabases],
             primary.Writes.EventFlags,
             primary.Writes.ExpiredKeys,
-            Math.Max(primary.Writes.PeakBytes, state.LiveBytes)
+            Math.Max(primary.Writes.PeakBytes, state.LiveBytes),
+            primary.View.Timeline
         );
         return new ListResult(IsAvailable: true, Keys: [], Next: null, state.Applied, context.Name, Totals: totals);
     }

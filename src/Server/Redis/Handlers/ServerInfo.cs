@@ -165,6 +165,7 @@ internal sealed class ServerInfo(Session session)
                 $"keyspace_hits:{_counters.Sum(static counts => counts.Hits)}",
                 $"keyspace_misses:{_counters.Sum(static counts => counts.Misses)}",
                 $"total_error_replies:{_counters.Errors.Values.Sum()}",
+                $"timeline:{_totals?.Timeline}", // an import stops if that of its source changes
             ],
             "Commandstats" => _counters.Commands.Select(static command => CommandLine(command.Key, command.Value)),
             "Errorstats" => _counters.Errors.Select(static error => $"errorstat_{error.Key}:count={error.Value}"),

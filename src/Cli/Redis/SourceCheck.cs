@@ -1,0 +1,63 @@
+using Diststore.Core.Concurrency;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>
+/// Checks that the source has not lost its data since the import began. A source that has lost it answers like one
+/// whose keys were deleted, and the target may then have the only copy. Thread-safe.
+/// </summary>
+internal sealed class SourceCheck
+{
+    private readonly RedisServer _source;
+    private readonly RedisServer _target;
+    private readonly ChangedNames? _changes;
+    private readonly SingleFlight<string?> _checks;
+    private string? _loss; // once it is set, it stays; only one check runs at a time
+
+    /// <summary>Creates a check. <paramref name="changes"/> is null unless the import follows the source.</summary>
+    public SourceCheck(RedisServer source, RedisServer target, ChangedNames? changes)
+    {
+        _source = source;
+        _target = target;
+        _changes = changes;
+        _checks = new SingleFlight<string?>(CheckOnceAsync);
+    }
+
+    /// <summary>Confirms the reads of the source that have ended. Concurrent callers share one check.</summary>
+    /// <exception cref="SourceLostException">The source may have lost data.</exception>
+    public async Task ConfirmAsync()
+    {
+        if (await _checks.NextAsync() is { } loss)
+        {
+            throw new SourceLostException($"{_source.Name} {loss}");
+        }
+    }
+
+    private async Task<string?> CheckOnceAsync()
+    {
+        _loss ??= await FindLossAsync();
+        return _loss;
+    }
+
+    private async Task<string?> FindLossAsync()
+    {
+        SourceHistory now = await _source.ReadHistoryAsync();
+        if (now.FindBreakSince(_source.History) is { } reason)
+        {
+            return reason;
+        }
+
+        // A source that has reported the delete of each key may be empty.
+        bool wasEmptied;
+        if (_changes is null)
+        {
+            wasEmptied = await _source.IsEmptyAsync();
+        }
+        else
+        {
+            wasEmptied = await _changes.WasEmptiedAsync();
+        }
+
+        return wasEmptied && await _target.HasKeysAsync() ? "has lost all its keys, as by a flush" : null;
+    }
+}
