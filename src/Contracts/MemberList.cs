@@ -9,11 +9,13 @@ namespace Diststore.Contracts;
 /// </param>
 /// <param name="Members">All nodes that are not declared dead. Names are unique.</param>
 /// <param name="Availability">Tells whether writes can be acknowledged, as the responding node sees it.</param>
+/// <param name="NodesWithTokens">The responding node and the primary, if they require access tokens.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberlist")]
 public sealed record MemberList(
     [property: Id(0)] long Version,
     [property: Id(1)] Member[] Members,
-    [property: Id(2)] Availability? Availability = null
+    [property: Id(2)] Availability? Availability = null,
+    [property: Id(3)] string[]? NodesWithTokens = null
 );
 
 /// <summary>A node of the cluster, in its current incarnation.</summary>

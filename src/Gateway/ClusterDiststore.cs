@@ -120,7 +120,16 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         string key,
         ReadOptions options = default,
         CancellationToken cancellationToken = default
-    ) => _cachedReads.GetAsync(key, options);
+    )
+    {
+        // The local cache can have entries from the time before the nodes got their access tokens.
+        if (_nodes.Refusal is { } refusal)
+        {
+            return ValueTask.FromResult(FailedRead(ReadOutcome.Unavailable, refusal));
+        }
+
+        return _cachedReads.GetAsync(key, options);
+    }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> ReadFromClusterAsync(string key, ReadOptions options)
@@ -215,6 +224,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// <inheritdoc/>
     public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
     {
+        if (_nodes.Refusal is { } refusal)
+        {
+            return ValueTask.FromResult(MultiGetResult.Failed(FailedRead(ReadOutcome.Unavailable, refusal)));
+        }
+
         if (query.Options.IsStrong && query.Keys.Length > 0)
         {
             return new ValueTask<MultiGetResult>(ReadSnapshotAsync(query));
@@ -309,7 +323,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             known.InvalidationSource == request.LastInvalidation.IncarnationId && known.IsUsable(now)
         );
         node ??= _nodes.Next();
-        if (node is null)
+        if (node is null || _nodes.Refusal is not null)
         {
             return null;
         }
@@ -530,7 +544,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             return CreateFailure(KeysOutcome.UnknownNode, NoSuchNodeReason(node));
         }
 
-        return reply.Result ?? CreateFailure(KeysOutcome.Unavailable, NoReplyToReadReason);
+        return reply.Result ?? CreateFailure(KeysOutcome.Unavailable, NotReadyReason ?? NoReplyToReadReason);
 
         static KeysResult CreateFailure(KeysOutcome outcome, string detail) =>
             new(outcome, Keys: [], Next: null, Node: "", detail);
@@ -594,7 +608,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private IEnumerable<string> GetOwnWarnings(ClusterStatus status)
     {
         List<string> warnings = [.. _settings.CurrentWarnings];
-        if (OpenGatewayCheck.FindProblem(_settings, status) is { } problem)
+        string[] withTokens =
+        [
+            .. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name),
+        ];
+        if (OpenGatewayCheck.FindProblem(_settings, withTokens) is { } problem)
         {
             warnings.Add(problem);
         }

@@ -39,6 +39,9 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
 
     public INodeGrain Grain { get; } = grain;
 
+    /// <summary>True if the node is known to require access tokens. Guarded by the pool's lock.</summary>
+    public bool RequiresToken { get; set; }
+
     /// <summary>
     /// True if the node is stopping. Such a node completes the requests in flight and refuses new ones.
     /// </summary>

@@ -40,6 +40,7 @@ internal static class GatewayHostFactory
         services.AddSingleton(TimeProvider.System);
         services.AddSingleton(GatewayCache.Of(settings, TimeProvider.System));
         settings.AddConnectionGuard(services);
+        services.AddSingleton<OpenGatewayCheck>();
         services.AddSingleton<NodePool>();
         services.AddSingleton<InvalidationUpstream>();
         services.AddSingleton<StatsReporter>();
@@ -52,7 +53,6 @@ internal static class GatewayHostFactory
             TimeProvider.System
         ));
         services.AddHostedService<ClusterConnection>();
-        services.AddHostedService<OpenGatewayCheck>();
     }
 
     private static void AddGauges(IServiceProvider services, string name)

@@ -75,10 +75,10 @@ internal sealed partial class MembershipWatcher(
     // the gateway loses the cluster and finds it again.
     private async Task PollRegistryAsync(IMembersGrain registry, CancellationToken stopping)
     {
-        string? previousProblem = nodes.NotReadyReason;
+        string? previousProblem = nodes.NotConnectedReason;
         while (true)
         {
-            string? problem = nodes.NotReadyReason;
+            string? problem = nodes.NotConnectedReason;
             if (problem is not null && previousProblem is null)
             {
                 LogLost(problem, describeEndpoints());

@@ -9,7 +9,7 @@ namespace Diststore.Gateway;
 /// requests only if no other node is usable. If no node replies, the pool keeps its last list of nodes, because trying
 /// a dead node is better than trying none. If a node dies, the pool ends the calls to that node. Thread-safe.
 /// </summary>
-internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logger)
+internal sealed partial class NodePool(OpenGatewayCheck openCheck, TimeProvider time, ILogger<NodePool> logger)
 {
     /// <summary>The time for which a node is ejected if it did not reply.</summary>
     public static readonly TimeSpan EjectionTime = TimeSpan.FromSeconds(1);
@@ -60,7 +60,13 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     public TimeSpan TimeSinceUpdate => time.GetElapsedTime(Volatile.Read(ref _updatedAt));
 
     /// <summary>The reason why the gateway cannot serve requests, or null.</summary>
-    public string? NotReadyReason
+    public string? NotReadyReason => Refusal ?? NotConnectedReason;
+
+    /// <inheritdoc cref="OpenGatewayCheck.Refusal"/>
+    public string? Refusal => openCheck.Refusal;
+
+    /// <summary>The reason why the gateway reaches no node, or null.</summary>
+    public string? NotConnectedReason
     {
         get
         {
@@ -88,12 +94,12 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
     /// <summary>
     /// Returns the next node that is neither ejected nor leaving, or any node if there is no such node. Returns null if
-    /// the pool is empty.
+    /// the pool is empty, and during a <see cref="Refusal"/>.
     /// </summary>
     public ClusterNode? Next()
     {
         ClusterNode[] nodes = _nodes;
-        if (nodes.Length == 0)
+        if (nodes.Length == 0 || Refusal is not null)
         {
             return null;
         }
@@ -114,11 +120,11 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
     /// <summary>
     /// Returns the node with this name, even if <see cref="All"/> does not include that node. Returns null until the
-    /// gateway is connected.
+    /// first member list has arrived, and during a <see cref="Refusal"/>.
     /// </summary>
     public ClusterNode? Named(string name)
     {
-        if (_getGrain is not { } getGrain)
+        if (_getGrain is not { } getGrain || _nodes.Length == 0 || Refusal is not null)
         {
             return null;
         }
@@ -189,7 +195,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
             if (list.Members.Length > 0)
             {
-                ReplaceNodes(list.Members, getGrain);
+                ReplaceNodes(list, getGrain);
             }
 
             return true;
@@ -199,21 +205,24 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     private bool WasPrimaryReachedRecently(long now) =>
         _primaryReachedAt is { } reachedAt && time.GetElapsedTime(reachedAt, now) < PrimaryReportLifetime;
 
-    private void ReplaceNodes(Member[] members, Func<string, INodeGrain> getGrain)
+    private void ReplaceNodes(MemberList list, Func<string, INodeGrain> getGrain)
     {
         ClusterNode[] before = _nodes;
         var after = new List<ClusterNode>();
-        foreach (Member member in members.OrderBy(static member => member.Name, StringComparer.Ordinal))
+        foreach (Member member in list.Members.OrderBy(static member => member.Name, StringComparer.Ordinal))
         {
             ClusterNode? node = Array.Find(before, IsSameIncarnation);
             node ??= new ClusterNode(member.Name, member.Incarnation, getGrain(member.Name));
             node.IsLeaving = member.IsLeaving;
+            node.RequiresToken |= list.NodesWithTokens?.Contains(member.Name) == true;
             after.Add(node);
 
             bool IsSameIncarnation(ClusterNode known) =>
                 known.Name == member.Name && known.Incarnation == member.Incarnation;
         }
 
+        // This comes before the nodes can be used. Otherwise an open gateway would serve data for a moment.
+        openCheck.Update([.. after.Where(static node => node.RequiresToken).Select(static node => node.Name)]);
         if (after.SequenceEqual(before))
         {
             return;

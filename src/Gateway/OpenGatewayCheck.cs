@@ -1,30 +1,26 @@
-using Diststore.Core.Model;
 using Diststore.Gateway.Settings;
 
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Warns if this gateway is <em>open</em>: it requires no access token from clients, although nodes of the cluster do.
-/// Checks once, as soon as a node returns the cluster's status.
+/// Decides about an <em>open</em> gateway: one that requires no access token from clients, although nodes of the
+/// cluster do. It serves no data, unless <c>Security:AllowOpenGateway</c> is set.
 /// </summary>
-internal sealed partial class OpenGatewayCheck(
-    GatewaySettings settings,
-    ClusterDiststore cluster,
-    TimeProvider time,
-    ILogger<OpenGatewayCheck> logger
-) : BackgroundService
+internal sealed partial class OpenGatewayCheck(GatewaySettings settings, ILogger<OpenGatewayCheck> logger)
 {
-    private static readonly TimeSpan RetryPeriod = TimeSpan.FromSeconds(1);
+    private const string RefusalText =
+        "this gateway serves no data, because the nodes require access tokens and it has none; "
+        + "set Diststore:Security:TokensFile as on the nodes, "
+        + "or Diststore:Security:AllowOpenGateway=true to let every client read and change everything";
 
-    /// <summary>
-    /// Returns a warning if some node requires an access token and this gateway does not; otherwise null.
-    /// </summary>
-    public static string? FindProblem(GatewaySettings settings, ClusterStatus status)
+    private volatile bool _isOpen;
+
+    /// <summary>The reason why the gateway must serve no data, or null. Thread-safe.</summary>
+    public string? Refusal => _isOpen && !settings.Security.AllowOpenGateway ? RefusalText : null;
+
+    /// <summary>Returns a warning if the gateway is open; otherwise null.</summary>
+    public static string? FindProblem(GatewaySettings settings, string[] nodesWithTokens)
     {
-        string[] nodesWithTokens =
-        [
-            .. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name),
-        ];
         if (settings.HasTokens || nodesWithTokens.Length == 0)
         {
             return null;
@@ -33,17 +29,22 @@ internal sealed partial class OpenGatewayCheck(
         return $"it requires no access token, but these nodes do: {string.Join(", ", nodesWithTokens)}";
     }
 
-    /// <inheritdoc/>
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    /// <summary>Takes the live nodes that are known to require access tokens. One caller at a time.</summary>
+    public void Update(string[] nodesWithTokens)
     {
-        ClusterStatus status = await cluster.GetStatusAsync(stoppingToken);
-        while (status.Nodes.Length == 0)
+        string? problem = FindProblem(settings, nodesWithTokens);
+        bool wasOpen = _isOpen;
+        _isOpen = problem is not null;
+        if (problem is null || wasOpen)
         {
-            await Task.Delay(RetryPeriod, time, stoppingToken);
-            status = await cluster.GetStatusAsync(stoppingToken);
+            return;
         }
 
-        if (FindProblem(settings, status) is { } problem)
+        if (Refusal is { } refusal)
+        {
+            LogRefusing(refusal);
+        }
+        else
         {
             LogOpen(problem);
         }
@@ -56,4 +57,7 @@ internal sealed partial class OpenGatewayCheck(
             + "Set Diststore:Security:TokensFile as on the nodes."
     )]
     private partial void LogOpen(string problem);
+
+    [LoggerMessage(2051, LogLevel.Error, "All clients are refused: {Reason}.")]
+    private partial void LogRefusing(string reason);
 }

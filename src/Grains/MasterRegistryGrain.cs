@@ -97,7 +97,13 @@ internal sealed partial class MasterRegistryGrain(
         _registry.StartMaintenanceAsync(node, time);
 
     public Task<MemberList> GetMembersAsync() =>
-        Task.FromResult(members.List() with { Availability = node.Availability });
+        Task.FromResult(
+            members.List() with
+            {
+                Availability = node.Availability,
+                NodesWithTokens = node.FindNodesWithTokens(),
+            }
+        );
 
     // Moves the registry if it has chosen another node as its host. The grain must migrate. If it only deactivated, the
     // next call would activate it here again, because other nodes have cached this address.

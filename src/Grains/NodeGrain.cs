@@ -178,7 +178,7 @@ internal sealed class NodeGrain(
     public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout)
     {
         MemberList list = await members.WaitAsync(knownVersion: known, timeout);
-        return list with { Availability = node.Availability };
+        return list with { Availability = node.Availability, NodesWithTokens = node.FindNodesWithTokens() };
     }
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>

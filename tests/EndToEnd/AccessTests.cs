@@ -1,6 +1,7 @@
 using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 
 namespace Diststore.EndToEnd.Tests;
 
@@ -68,9 +69,47 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact, Trait("Category", "long")]
-    public async Task A_gateway_without_access_tokens_warns_if_the_nodes_have_some()
+    public async Task A_gateway_without_access_tokens_serves_no_data_if_the_nodes_have_some()
     {
-        using ChildProcess gateway = StartGateway();
+        const string Reason = "the nodes require access tokens and it has none";
+        int redisPort = Ports.Free(1, [IPAddress.Loopback])[0];
+        using ChildProcess gateway = StartGateway($"--Diststore:Redis:Port={redisPort}");
+        using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
+
+        // This also covers the moment at which the gateway connects.
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                Answer answer = await http.SendAsync(HttpMethod.Get, "/list?node=guarded");
+                Assert.Equal(503, answer.Status);
+                return answer.Text.Contains(Reason, StringComparison.Ordinal);
+            },
+            () => gateway.Tail()
+        );
+
+        string[] requests =
+        [
+            "GET /health/ready",
+            "GET /v1/kv/k",
+            "GET /v1/kv",
+            "PUT /v1/kv/k",
+            "DELETE /v1/kv?prefix=k",
+        ];
+        foreach (string[] request in requests.Select(static request => request.Split(' ')))
+        {
+            Answer answer = await http.SendAsync(new HttpMethod(request[0]), request[1]);
+            Assert.True(answer.Status == 503 && answer.Text.Contains(Reason, StringComparison.Ordinal), $"{answer}");
+        }
+
+        using Wire wire = await Wire.ConnectAsync(redisPort);
+        Assert.Contains(Reason, await wire.AskAsync("GET k"), StringComparison.Ordinal);
+        await WaitForLineAsync(gateway, Reason);
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task A_gateway_that_may_be_open_warns_if_the_nodes_have_access_tokens()
+    {
+        using ChildProcess gateway = StartGateway("--Diststore:Security:AllowOpenGateway=true");
         await WaitForLineAsync(gateway, "it requires no access token, but these nodes do: guarded.");
         await Eventually.TrueAsync(
             async () =>

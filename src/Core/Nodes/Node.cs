@@ -228,6 +228,13 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private RoleResult StoppedRoleResult => new(RoleOutcome.Unavailable, Name, StoppedMessage);
 
+    /// <summary>Returns the names of this node and of the primary, if they require access tokens. Any thread.</summary>
+    public string[] FindNodesWithTokens()
+    {
+        string[] self = _context.Settings.RequiresToken ? [Name] : [];
+        return _observer.PrimaryReply is { RequiresToken: true } primary ? [.. self, primary.Id.Name] : self;
+    }
+
     /// <summary>
     /// Checks that this node's data belongs to the cluster that it joins. Waits while the registry cannot be read. Call
     /// it once, before <see cref="Start"/>.

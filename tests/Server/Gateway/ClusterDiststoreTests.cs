@@ -3,7 +3,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Gateway;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Gateway;
 
@@ -193,15 +192,8 @@ public sealed class ClusterDiststoreTests
         Assert.Equal(KeysOutcome.Unavailable, (await nodes.Store.GetKeysAsync("a", null)).Outcome);
         Assert.Equal(RoleOutcome.Unavailable, (await nodes.Store.StepDownAsync("a")).Outcome);
 
-        // Without a connection the gateway cannot know whether the node exists.
-        var pool = new NodePool(nodes.Time, NullLogger<NodePool>.Instance);
-        var early = new ClusterDiststore(
-            pool,
-            FakeNodes.NoLocalCache,
-            nodes.Time,
-            NullLogger<ClusterDiststore>.Instance,
-            new()
-        );
+        // Without a list of members the gateway cannot know whether the node exists.
+        ClusterDiststore early = new FakeNodes().Store;
         Assert.Equal(ReadOutcome.Unavailable, (await early.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await early.PutLocalAsync("a", "key", [1], null)).Outcome);
         Assert.Equal(KeysOutcome.Unavailable, (await early.GetKeysAsync("a", null)).Outcome);

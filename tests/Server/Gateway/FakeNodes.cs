@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using Diststore.Contracts;
 using Diststore.Gateway;
+using Diststore.Gateway.Settings;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -11,16 +12,27 @@ namespace Diststore.Server.Tests.Gateway;
 /// <summary>The nodes of a gateway, with replies from the test. The clock stands still, so nothing times out.</summary>
 internal sealed class FakeNodes
 {
-    public static readonly GatewayCache NoLocalCache = new(Cache: null, "", TimeSpan.Zero);
-
     private readonly ConcurrentDictionary<string, FakeNode> _nodes = new(StringComparer.Ordinal);
 
     public FakeNodes(params string[] names)
+        : this(new GatewaySettings { LocalCache = { MaxBytes = default } })
     {
-        Pool = new NodePool(Time, NullLogger<NodePool>.Instance);
-        Pool.Connect(name => this[name].Grain);
         Update(1, names);
-        Store = new ClusterDiststore(Pool, NoLocalCache, Time, NullLogger<ClusterDiststore>.Instance, new());
+    }
+
+    /// <summary>Creates a gateway that has not yet got a list of members.</summary>
+    public FakeNodes(GatewaySettings settings)
+    {
+        var openCheck = new OpenGatewayCheck(settings, NullLogger<OpenGatewayCheck>.Instance);
+        Pool = new NodePool(openCheck, Time, NullLogger<NodePool>.Instance);
+        Pool.Connect(name => this[name].Grain);
+        Store = new ClusterDiststore(
+            Pool,
+            GatewayCache.Of(settings, Time),
+            Time,
+            NullLogger<ClusterDiststore>.Instance,
+            settings
+        );
     }
 
     public TestTime Time { get; } = new();

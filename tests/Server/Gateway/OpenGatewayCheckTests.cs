@@ -1,59 +1,69 @@
-using System.Collections.Concurrent;
+using Diststore.Contracts;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Entries;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;
-using Microsoft.Extensions.Logging;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Server.Tests.Gateway;
 
-/// <summary>The warning of a gateway without access tokens in front of nodes that have some.</summary>
+/// <summary>A gateway without access tokens in front of nodes that have some.</summary>
 public sealed class OpenGatewayCheckTests
 {
-    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(20);
-
     [Theory]
-    [InlineData(false, true, true)]
-    [InlineData(true, true, false)]
-    [InlineData(false, false, false)]
-    public async Task A_gateway_that_is_more_open_than_its_nodes_warns(bool hasTokens, bool nodesHaveTokens, bool warns)
+    [InlineData(false, false, true, false)]
+    [InlineData(false, true, true, true)]
+    [InlineData(true, false, true, true)]
+    [InlineData(false, false, false, true)]
+    public void A_gateway_is_not_more_open_than_its_nodes_unless_that_is_allowed(
+        bool hasTokens,
+        bool isAllowed,
+        bool nodesHaveTokens,
+        bool serves
+    )
     {
-        var nodes = new FakeNodes("a");
-        nodes["a"].Answer = (method, _) =>
-            method != "GetStatusAsync"
-                ? null
-                : new ClusterStatus(
-                    null,
-                    [new NodeStatus("a", NodeRole.Cache, true, 0, default, default, 0, RequiresToken: nodesHaveTokens)],
-                    "a",
-                    Availability.Joined
-                );
-        var log = new Messages();
-        var settings = new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null } };
-        using var check = new OpenGatewayCheck(settings, nodes.Store, nodes.Time, log);
-        await check.StartAsync(CancellationToken.None);
-        await check.ExecuteTask!.WaitAsync(Deadline);
-        Assert.Equal(
-            warns,
-            log.Written.Any(static message => message.Contains("these nodes do: a.", StringComparison.Ordinal))
+        var nodes = new FakeNodes(
+            new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null, AllowOpenGateway = isAllowed } }
         );
+        Assert.Null(nodes.Pool.Named("a"));
+
+        nodes.Pool.Update(Members("first", nodesHaveTokens ? ["a"] : []));
+
+        Assert.Equal(serves, nodes.Store.NotReadyReason is null);
+        Assert.Equal(serves, nodes.Pool.Next() is not null);
+        Assert.Equal(serves, nodes.Pool.Named("a") is not null);
     }
 
-    private sealed class Messages : ILogger<OpenGatewayCheck>
+    [Fact]
+    public async Task A_running_gateway_refuses_while_a_node_has_access_tokens()
     {
-        public ConcurrentQueue<string> Written { get; } = new();
+        var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = ByteSize.FromMiB(1) } });
+        ClusterDiststore store = nodes.Store;
+        var cached = new ReadOptions(MaxStale: TimeSpan.MaxValue, OnlyIfCached: true);
+        nodes.Pool.Update(Members("first", withTokens: []));
+        Assert.Equal(ReadOutcome.NotCached, (await store.GetAsync("key", cached)).Outcome);
 
-        public void Log<TState>(
-            LogLevel logLevel,
-            EventId eventId,
-            TState state,
-            Exception? exception,
-            Func<TState, Exception?, string> formatter
-        ) => Written.Enqueue(formatter(state, exception));
+        nodes.Pool.Update(Members("second", withTokens: ["a"]));
+        nodes.Pool.Update(Members("second", withTokens: [])); // b knows nothing of the tokens of a
 
-        public bool IsEnabled(LogLevel logLevel) => true;
+        string?[] reasons =
+        [
+            (await store.GetAsync("key", cached)).Detail,
+            (await store.GetLocalAsync("b", "key")).Detail,
+            (await store.GetKeysAsync("b", after: null)).Detail,
+            (await store.WriteAsync(new Write("key", [1]))).Detail,
+        ];
+        Assert.All(reasons, static reason => Assert.Contains("Security:TokensFile", reason, StringComparison.Ordinal));
+        Assert.Empty(nodes.Calls);
 
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => null;
+        nodes.Pool.Update(Members("third", withTokens: []));
+        Assert.Null(store.NotReadyReason);
     }
+
+    private static MemberList Members(string incarnation, string[] withTokens) =>
+        new(
+            1,
+            [new("a", incarnation, IsLeaving: false), new("b", "only", IsLeaving: false)],
+            NodesWithTokens: withTokens
+        );
 }

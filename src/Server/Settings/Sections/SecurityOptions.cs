@@ -33,6 +33,11 @@ public sealed class SecurityOptions
     public string? TokensFile { get; set; }
 
     /// <summary>
+    /// If true, a gateway without tokens serves every client, although the nodes require tokens. Nodes ignore it.
+    /// </summary>
+    public bool AllowOpenGateway { get; set; }
+
+    /// <summary>
     /// If true, the log has a line for each written key. Administrative and refused requests always have one.
     /// </summary>
     public bool AuditWrites { get; set; }
