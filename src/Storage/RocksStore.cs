@@ -160,6 +160,15 @@ public sealed partial class RocksStore : IStore
         });
     }
 
+    /// <summary>Returns the state of the store of a stopped node. Changes nothing.</summary>
+    /// <exception cref="StoreOpenException">There is no store, or it is damaged or in use.</exception>
+    public static StoreState ReadState(RocksStoreOptions options) => OwnerImpersonation.Run(options.Path, () =>
+        {
+            using DataDirectory directory = DataDirectory.AcquireStopped(options.Path);
+            bool isNew = StoreOpening.CheckFolder(options, directory);
+            return isNew ? StoreState.Empty : StoreOpening.ReadState(options);
+        });
+
     /// <summary>
     /// Turns the store in a folder into the first store of a new cluster. All entries stay, also the local-only ones.
     /// Root works with the permissions of the folder's owner.

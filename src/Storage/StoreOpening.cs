@@ -117,6 +117,13 @@ internal static class StoreOpening
         }
     }
 
+    /// <summary>Reads the state of an existing store without changing it.</summary>
+    public static StoreState ReadState(RocksStoreOptions options)
+    {
+        using RocksDb db = OpenDatabase(options, isReadOnly: true);
+        return ReadOrThrow(options.Path, () => Load(db)).State;
+    }
+
     private static void WriteNewIdentity(RocksDb db, RocksStoreOptions options)
     {
         using var batch = new WriteBatch();

@@ -61,6 +61,25 @@ public sealed class ClusterJoinTests
     }
 
     [Fact]
+    public async Task An_operator_who_must_choose_between_two_clusters_sees_the_keys_on_disk()
+    {
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
+        await FillAsync(store, "a key");
+        (Node node, _) = Make(store);
+        PingReply reply = await node.PingAsync(write: false);
+        PingReply other = reply with { Id = reply.Id with { Name = "z" }, ClusterIdentity = Joined };
+
+        ClusterIdentity.Find([reply, other], out string? conflict);
+
+        Assert.StartsWith(
+            $"{OneNode.Name} (1 key on disk, log up to 9-1) and z (1 key",
+            conflict,
+            StringComparison.Ordinal
+        );
+        await node.StopAsync();
+    }
+
+    [Fact]
     public async Task A_running_node_stops_if_the_registry_belongs_to_another_cluster()
     {
         var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);

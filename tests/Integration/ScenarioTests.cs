@@ -46,6 +46,9 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.Equal(404, (await _gateway.GetAsync("/getlocal/mine?node=node-1")).Status);
         Assert.Equal(404, (await _gateway.GetAsync("/getlocal/mine?node=nobody")).Status);
         Assert.Equal("here", await GetAsync("/get/mine"));
+        Response miss = await _gateway.GetAsync("/v1/kv/mine");
+        Assert.Equal(404, miss.Status);
+        Assert.Contains("/get also finds local-only entries", miss.Body, StringComparison.Ordinal);
 
         Assert.Equal(204, (await _gateway.DeleteAsync("/local/mine?node=node-2")).Status);
         Assert.Equal(404, (await _gateway.DeleteAsync("/local/mine?node=node-2")).Status);
@@ -113,6 +116,9 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
 
         await _nodes.TwoMastersAsync();
         await Eventually.TrueAsync(async () => await ReadMastersAsync() == ("node-2", "node-1"));
+        string events = await GetAsync("/v1/events");
+        Assert.Matches(@"node-2 is the candidate with the most keys \(node-2: [45] keys.*?node-1: [23] keys", events);
+        Assert.Matches(@"node-1 is the candidate with the most keys \(node-1: [23] keys", events);
     }
 
     [Fact]

@@ -57,11 +57,10 @@ internal sealed class ClusterJoin(NodeContext context)
 
     private static string DescribeForeignData(StoreState state, MasterView view)
     {
-        string unit = state.Entries == 1 ? "key" : "keys";
         string origin = state.View is { } remembered
             ? $"last written under the primary {remembered.Primary.Name}"
             : "restored from a backup, or chosen as the source of a new cluster";
-        return $"its data ({state.Entries} {unit}, {origin}) belongs to another cluster; "
+        return $"its data ({KeyCountText.Of(state.Entries)}, {origin}) belongs to another cluster; "
             + $"the primary of this cluster is {view.Primary.Name}";
     }
 

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -7,6 +8,9 @@ namespace Diststore.Core.Registry;
 /// <summary>Ranks nodes for the roles of masters. Pure functions of the nodes' ping replies.</summary>
 internal static class Election
 {
+    // Limits the nodes that an explanation lists.
+    private const int MaxNodesShown = 5;
+
     /// <summary>
     /// Creates the first view of a cluster. Returns <see langword="null"/> if several stores hold replicated entries:
     /// their logs cannot be compared, so an operator has to force an election. Also returns <see langword="null"/> if
@@ -18,7 +22,7 @@ internal static class Election
     /// </param>
     /// <param name="timeline">The random id of the new timeline.</param>
     /// <param name="cluster">The cluster's identity.</param>
-    public static MasterView? CreateFirstView(
+    public static ViewChange? CreateFirstView(
         IReadOnlyCollection<PingReply> nodes,
         string? writer,
         Guid timeline,
@@ -39,7 +43,7 @@ internal static class Election
                 .Where(static node => node.IsEligible || node.HasReplicatedData)
                 .OrderByDescending(static node => node.HasReplicatedData)
                 .ThenBy(node => NodeComparison.HasWrongClock(node, nodes))
-                .ThenByDescending(node => node.Keys + (node.Id.Name == writer ? 1 : 0))
+                .ThenByDescending(node => KeysOf(node, writer))
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
         if (ranked.Length == 0 || !ranked[0].IsEligible)
@@ -48,9 +52,23 @@ internal static class Election
         }
 
         long epoch = nodes.Max(static node => node.HighestEpoch) + 1;
-        MasterId primary = ranked[0].Id;
-        MasterId? learner = ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id;
-        return new MasterView(epoch, timeline, primary, learner, OtherInSync: false, ClusterIdentity: cluster);
+        MasterId? learner = ranked.ElementAtOrDefault(1)?.Id;
+        var view = new MasterView(epoch, timeline, ranked[0].Id, learner, OtherInSync: false, ClusterIdentity: cluster);
+        string? learnerReason = learner is null ? null : ExplainFirst(ranked[1..]);
+        return new ViewChange(view, $"the cluster had no masters, and {ExplainFirst(ranked)}", learnerReason);
+
+        string ExplainFirst(PingReply[] ranking)
+        {
+            PingReply first = ranking[0];
+            if (first.HasReplicatedData)
+            {
+                return $"only {first.Id.Name} has data on its disk: {KeyCountText.Of(first.StoredKeys)}";
+            }
+
+            bool hasWrongClock = NodeComparison.HasWrongClock(first, nodes);
+            PingReply[] rivals = [.. ranking.Where(node => NodeComparison.HasWrongClock(node, nodes) == hasWrongClock)];
+            return Explain(rivals, writer);
+        }
     }
 
     /// <summary>
@@ -70,11 +88,43 @@ internal static class Election
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .First();
 
-    /// <summary>Returns the node whose store has the most keys; <see langword="null"/> if there are no nodes.</summary>
-    public static MasterId? PickLearner(IEnumerable<PingReply> nodes) =>
-        nodes
-            .OrderByDescending(static node => node.Keys)
-            .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
-            .FirstOrDefault()
-            ?.Id;
+    /// <summary>Sorts the candidates for the learner. The node with the most keys comes first.</summary>
+    public static PingReply[] RankLearners(IEnumerable<PingReply> nodes) =>
+        [
+            .. nodes
+                .OrderByDescending(static node => node.Keys)
+                .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
+        ];
+
+    /// <summary>Tells operators why the first of these candidates has won.</summary>
+    /// <param name="ranked">At least one candidate, sorted by their keys.</param>
+    /// <param name="writer">The node that counts one more key, if any.</param>
+    public static string Explain(PingReply[] ranked, string? writer = null)
+    {
+        string winner = ranked[0].Id.Name;
+        long mostKeys = KeysOf(ranked[0], writer);
+        if (ranked.Length == 1)
+        {
+            return $"{winner} is the only candidate, with {KeyCountText.Of(mostKeys)}";
+        }
+
+        string counts = string.Join(", ", ranked.Take(MaxNodesShown).Select(Describe));
+        if (ranked.Length > MaxNodesShown)
+        {
+            counts += $", and {ranked.Length - MaxNodesShown} more";
+        }
+
+        bool isTie = KeysOf(ranked[1], writer) == mostKeys;
+        return isTie
+            ? $"{winner} is the first by name of the candidates with the most keys ({counts})"
+            : $"{winner} is the candidate with the most keys ({counts})";
+
+        string Describe(PingReply node)
+        {
+            string count = $"{node.Id.Name}: {KeyCountText.Of(KeysOf(node, writer))}";
+            return node.Id.Name == writer ? $"{count} with its first write" : count;
+        }
+    }
+
+    private static long KeysOf(PingReply node, string? writer) => node.Id.Name == writer ? node.Keys + 1 : node.Keys;
 }

@@ -62,21 +62,32 @@ internal static class FailoverPolicy
     }
 
     /// <summary>Returns the next view with that primary alone in sync, and a learner if possible.</summary>
-    public static MasterView NextView(MasterView view, MasterId primary, FailureDetector detector) =>
-        view with
+    public static ViewChange NextView(MasterView view, MasterId primary, FailureDetector detector, string reason)
+    {
+        MasterView next = view with
         {
             Epoch = view.Epoch + 1,
             Primary = primary,
-            Other = PickLearner(primary, detector),
+            Other = null,
             OtherInSync = false,
             RestartGrace = null,
         };
+        return AddBestLearner(next, detector, reason);
+    }
 
-    /// <summary>Returns the best learner for that primary, or <see langword="null"/> if no node is eligible.</summary>
-    public static MasterId? PickLearner(MasterId primary, FailureDetector detector)
+    /// <summary>Adds a learner to a view that has only a primary, unless no node is eligible.</summary>
+    public static ViewChange AddBestLearner(MasterView next, FailureDetector detector, string reason)
     {
-        IEnumerable<PingReply> others = detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId);
-        return Election.PickLearner(others.Where(detector.CanBecomeLearner));
+        IEnumerable<PingReply> others = detector.Replies.Values.Where(reply =>
+            reply.Id.StoreId != next.Primary.StoreId
+        );
+        PingReply[] ranked = Election.RankLearners(others.Where(detector.CanBecomeLearner));
+        if (ranked.Length == 0)
+        {
+            return new ViewChange(next, reason);
+        }
+
+        return new ViewChange(next with { Other = ranked[0].Id }, reason, Election.Explain(ranked));
     }
 
     /// <summary>Returns a restart grace for a master that stops, or null if it cannot have one.</summary>
@@ -120,7 +131,7 @@ internal static class FailoverPolicy
         {
             ViewChange? change = detector.IsAlive(view.Other!)
                 ? RemoveEndedMaintenances(view, detector)
-                : new ViewChange(NextView(view, view.Primary, detector), "the secondary is lost");
+                : NextView(view, view.Primary, detector, "the secondary is lost");
             return new FailoverDecision(change, detector);
         }
 
@@ -170,10 +181,10 @@ internal static class FailoverPolicy
     // maintenance.
     private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
     {
-        MasterId? learner = PickLearner(view.Primary, detector);
-        if (learner is not null)
+        ViewChange change = NextView(view, view.Primary, detector, "a second master is needed");
+        if (change.Next.Other is not null)
         {
-            return WithLearner(view, learner, "a second master is needed");
+            return change;
         }
 
         if (view.RestartGrace is not null)
@@ -192,7 +203,17 @@ internal static class FailoverPolicy
     }
 
     private static ViewChange WithLearner(MasterView view, MasterId learner, string reason) =>
-        new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, RestartGrace = null }, reason);
+        new(
+            view with
+            {
+                Epoch = view.Epoch + 1,
+                Other = learner,
+                OtherInSync = false,
+                RestartGrace = null,
+            },
+            reason,
+            LearnerReason: reason
+        );
 
     // Each member of the in-sync set has stopped or restarted. A restarted one is recognized by its store.
     private static FailoverDecision ElectAfterAllMastersStopped(MasterView view, FailureDetector detector, Guid random)
@@ -224,7 +245,7 @@ internal static class FailoverPolicy
         if (candidates.Length > 0)
         {
             MasterId elected = Election.LongestLog(candidates, detector.Replies.Values).Id;
-            return new FailoverDecision(new ViewChange(NextView(view, elected, detector), reason), detector);
+            return new FailoverDecision(NextView(view, elected, detector, reason), detector);
         }
 
         PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
@@ -313,8 +334,11 @@ internal static class FailoverPolicy
     }
 }
 
-/// <summary>A view to store, and the reason for it as a text for operators.</summary>
-internal sealed record ViewChange(MasterView Next, string Reason);
+/// <summary>A view to store, with texts for operators.</summary>
+/// <param name="Next">The view.</param>
+/// <param name="Reason">The reason for the change.</param>
+/// <param name="LearnerReason">The reason for which its learner was chosen; null if it has no new learner.</param>
+internal sealed record ViewChange(MasterView Next, string Reason, string? LearnerReason = null);
 
 /// <summary>The result of <see cref="FailoverPolicy.Decide"/>.</summary>
 /// <param name="Change">The next view; <see langword="null"/> if the stored view stays.</param>

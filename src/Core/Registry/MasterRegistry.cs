@@ -194,8 +194,8 @@ public sealed class MasterRegistry : IRegistry
             : null;
         if (grace is null)
         {
-            MasterView replaced = FailoverPolicy.NextView(view, view.Primary, detector);
-            return await ReplaceAsync(stored, replaced, $"{master.Name} leaves");
+            ViewChange replaced = FailoverPolicy.NextView(view, view.Primary, detector, $"{master.Name} leaves");
+            return await ReplaceAsync(stored, replaced);
         }
 
         MasterView withGrace = view with { Epoch = epoch + 1, Other = null, OtherInSync = false, RestartGrace = grace };
@@ -329,7 +329,7 @@ public sealed class MasterRegistry : IRegistry
             UpdateOlderStore(decision.Older, replies);
             if (decision.Change is { } change)
             {
-                await ReplaceAsync(stored, change.Next, change.Reason);
+                await ReplaceAsync(stored, change);
             }
         }
 
@@ -423,7 +423,7 @@ public sealed class MasterRegistry : IRegistry
 
         if (Election.CreateFirstView(replies.Values, writer, timeline, cluster) is { } first)
         {
-            await ReplaceAsync(stored, first, "the cluster had no masters");
+            await ReplaceAsync(stored, first);
         }
         else if (storesWithData > 1)
         {
@@ -453,10 +453,14 @@ public sealed class MasterRegistry : IRegistry
 
     private Guid NewId() => RandomIds.Create(_random);
 
-    // Stores `next` and announces it. Returns the view that the storage holds afterwards. If the write failed, that may
-    // be another view than `next`.
-    private async Task<MasterView?> ReplaceAsync(StoredView stored, MasterView next, string reason)
+    private Task<MasterView?> ReplaceAsync(StoredView stored, MasterView next, string reason) =>
+        ReplaceAsync(stored, new ViewChange(next, reason));
+
+    // Stores the next view and announces it. Returns the view that the storage holds afterwards. If the write failed,
+    // that may be another one.
+    private async Task<MasterView?> ReplaceAsync(StoredView stored, ViewChange change)
     {
+        MasterView next = change.Next;
         bool isReplaced = false;
         try
         {
@@ -475,7 +479,7 @@ public sealed class MasterRegistry : IRegistry
 
         _awaitedMaster = null;
         _olderStore = null;
-        _log.NewView(stored.View, next, reason);
+        _log.NewView(stored.View, change);
         foreach (string member in _transport.Members)
         {
             _ = AnnounceAsync(member, next);
@@ -607,7 +611,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         string reason = endsMaintenance ? $"the maintenance of {node} has ended" : $"{node} is maintained for {time}";
-        return await ReplaceForOperatorAsync(stored, next, reason);
+        return await ReplaceForOperatorAsync(stored, new ViewChange(next, reason));
     }
 
     /// <inheritdoc/>
@@ -641,18 +645,19 @@ public sealed class MasterRegistry : IRegistry
             ViewRecovery.NextEpoch(stored.View, writableNodes),
             NewId(),
             primary,
-            FailoverPolicy.PickLearner(primary, detector),
+            Other: null,
             OtherInSync: false,
             IsForced: true,
             ClusterIdentity: cluster == Guid.Empty ? NewId() : cluster
         );
-        return await ReplaceForOperatorAsync(stored, forced, "an operator forced it");
+        ViewChange change = FailoverPolicy.AddBestLearner(forced, detector, "an operator forced it");
+        return await ReplaceForOperatorAsync(stored, change);
     }
 
-    private async Task<OperatorReply> ReplaceForOperatorAsync(StoredView stored, MasterView next, string reason)
+    private async Task<OperatorReply> ReplaceForOperatorAsync(StoredView stored, ViewChange change)
     {
-        MasterView? current = await ReplaceAsync(stored, next, reason);
-        if (current == next)
+        MasterView? current = await ReplaceAsync(stored, change);
+        if (current == change.Next)
         {
             return new OperatorReply(RoleOutcome.Done, Detail: null, current);
         }

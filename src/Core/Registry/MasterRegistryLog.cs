@@ -19,10 +19,15 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
     /// Logs that a new view was stored. Afterwards, a failed election or recovery is reported again even if its reason
     /// is the same as before.
     /// </summary>
-    public void NewView(MasterView? former, MasterView view, string reason)
+    public void NewView(MasterView? former, ViewChange change)
     {
-        LogNewView(view, reason, former);
-        events.NewView(former, view, reason);
+        LogNewView(change.Next, change.Reason, former);
+        events.NewView(former, change.Next, change.Reason);
+        if (change.LearnerReason is { } learnerReason)
+        {
+            events.LearnerElected(change.Next.Other!.Name, learnerReason);
+        }
+
         _elections.OnSuccess();
         _recoveries.OnSuccess();
     }

@@ -154,5 +154,6 @@ internal static class ViewRecovery
     }
 
     private static string DescribeStore(PingReply reply) =>
-        $"{reply.Id.Name} holds {reply.Keys} keys up to {reply.Last}, from {reply.View?.ToString() ?? "no view"}";
+        $"{reply.Id.Name} has {KeyCountText.Of(reply.StoredKeys)} on disk, up to {reply.Last}, "
+        + $"from {reply.View?.ToString() ?? "no view"}";
 }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Settings;
@@ -94,8 +95,7 @@ internal static class OfflineOperations
         }
 
         NewClusterStore store = PrepareStoreForNewCluster(settings);
-        string unit = store.State.Entries == 1 ? "key" : "keys";
-        report += $" The new cluster starts with {FormatCount(store.State.Entries)} {unit}.";
+        report += $" The new cluster starts with {KeyCountText.Of(store.State.Entries)}.";
         if (settings.Cluster.Join.Count == 0)
         {
             // Without Cluster:Join, the only voter keeps its state in memory. So no former view has to be replaced.
@@ -110,18 +110,32 @@ internal static class OfflineOperations
 
     private static string DescribeRestore(string? backupFile, SiloSettings settings)
     {
-        // StoreExists throws if a running node uses the store. So it is called even if its result is not needed.
         bool storeExists = StoreExists(settings);
+        string content = storeExists ? $" {DescribeStore(settings)}" : "";
         if (backupFile is null)
         {
-            return $"This begins a new cluster with the store in {settings.DataPath}.";
+            return $"This begins a new cluster with the store in {settings.DataPath}.{content}";
         }
 
         BackupInfo backup = ReadBackup(backupFile);
         string effect = storeExists ? "replaces the" : "creates a";
         return $"{backupFile} is a backup of the cluster '{backup.ClusterId}' "
             + $"with {FormatCount(backup.Entries)} entries up to {backup.Applied}.\n"
-            + $"This {effect} store in {settings.DataPath}. Writes since the backup are lost.";
+            + $"This {effect} store in {settings.DataPath}.{content} Writes since the backup are lost.";
+    }
+
+    private static string DescribeStore(SiloSettings settings)
+    {
+        try
+        {
+            StoreState state = RocksStore.ReadState(settings.ToStoreOptions());
+            return $"It has {KeyCountText.Of(state.Entries)} and {FormatCount(state.LocalEntries)} local-only ones, "
+                + $"and its log ends at {state.Last}.";
+        }
+        catch (StoreOpenException exception)
+        {
+            return $"Its keys cannot be counted: {exception.Message}.";
+        }
     }
 
     private static void SaveFirstViewForNextStart(MasterView view, SiloSettings settings)
@@ -162,7 +176,7 @@ internal static class OfflineOperations
 
         if (isDryRun)
         {
-            return $"This deletes the store in {settings.DataPath}, with its local-only entries. "
+            return $"This deletes the store in {settings.DataPath}. {DescribeStore(settings)} "
                 + "Data without another copy is lost.";
         }
 

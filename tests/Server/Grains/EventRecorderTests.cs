@@ -11,6 +11,8 @@ namespace Diststore.Server.Tests.Grains;
 /// <summary>The sentences that operators read.</summary>
 public sealed class EventRecorderTests
 {
+    private const string Rule = "only a master in sync can become the primary, and a was in sync";
+
     private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid());
     private static readonly MasterId B = new("b", Guid.NewGuid(), Guid.NewGuid());
     private static readonly MasterView Both = new(3, Guid.NewGuid(), A, B, OtherInSync: true);
@@ -22,11 +24,11 @@ public sealed class EventRecorderTests
     {
         EventRecorder node = _log.Recorder;
         node.TookOver("b", TimeSpan.FromMilliseconds(480));
-        AssertLast("took-over", "a took over from b", "b stopped answering; writes waited up to 0.5 s");
+        AssertLast("took-over", "a took over from b", $"b stopped answering; writes waited up to 0.5 s; {Rule}");
         node.TookOver("b", TimeSpan.FromMinutes(3));
-        AssertLast("took-over", "a took over from b", "b stopped answering; writes waited up to 3 min");
+        AssertLast("took-over", "a took over from b", $"b stopped answering; writes waited up to 3 min; {Rule}");
         node.ReceivedRole("b");
-        AssertLast("handed-over", "b handed the primary role to a", null);
+        AssertLast("handed-over", "b handed the primary role to a", Rule);
         node.Syncing("b", SyncKind.Full);
         AssertLast("sync", "a syncs from b", "it needs all data");
         node.InSync(4210, TimeSpan.FromSeconds(90));
@@ -76,7 +78,7 @@ public sealed class EventRecorderTests
             },
             "the masters restarted"
         );
-        AssertLast("elected", "a is the primary", "the masters restarted");
+        AssertLast("elected", "a is the primary", $"the masters restarted; {Rule}");
 
         int before = _log.Latest(int.MaxValue).Length;
         registry.NewView(

@@ -43,6 +43,11 @@ public sealed class OfflineOperationsTests : IDisposable
 
         string described = await RunAsync(OfflineAction.Restore, file, isDryRun: true);
         Assert.Contains("with 1 entries up to 1-1.\nThis replaces the store in ", described, StringComparison.Ordinal);
+        Assert.Contains(
+            "It has 2 keys and 0 local-only ones, and its log ends at 1-2.",
+            described,
+            StringComparison.Ordinal
+        );
         Assert.False(File.Exists(FirstView));
         Assert.Equal(2, await CountAsync());
 
@@ -79,7 +84,7 @@ public sealed class OfflineOperationsTests : IDisposable
         Assert.True(File.Exists(FirstView));
 
         Assert.StartsWith(
-            "This deletes the store in ",
+            $"This deletes the store in {_settings.DataPath}. It has 1 key and 0 local-only ones",
             await RunAsync(OfflineAction.Empty, "", isDryRun: true),
             StringComparison.Ordinal
         );
@@ -87,6 +92,20 @@ public sealed class OfflineOperationsTests : IDisposable
         await RunAsync(OfflineAction.Empty, "");
         Assert.StartsWith("There is no store in ", await RunAsync(OfflineAction.Empty, ""), StringComparison.Ordinal);
         Assert.True(File.Exists(FirstView)); // the voter's folder stays
+    }
+
+    [Fact]
+    public async Task A_damaged_store_is_not_described_as_empty()
+    {
+        await using (RocksStore store = Open())
+        {
+            await WriteAsync(store, "key");
+        }
+
+        File.Delete(Path.Combine(_settings.DataPath, "CURRENT"));
+
+        string described = await RunAsync(OfflineAction.Empty, "", isDryRun: true);
+        Assert.Contains("Its keys cannot be counted", described, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -102,6 +102,7 @@ public enum ForwardReason
 /// <see cref="ReadOptions.IncludesOrigin"/>.
 /// </param>
 /// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
+/// <param name="FetchedFrom">The other node from which the entry was fetched for this read, if any.</param>
 [GenerateSerializer, Immutable, Alias("diststore.readresult")]
 public readonly record struct ReadResult(
     [property: Id(0)] ReadOutcome Outcome,
@@ -112,7 +113,8 @@ public readonly record struct ReadResult(
     [property: Id(5)] ForwardReason ForwardReason = ForwardReason.None,
     [property: Id(6)] bool IsStored = false,
     [property: Id(7)] Origin? Origin = null,
-    [property: Id(8)] TimeSpan? RemainingTimeToLive = null
+    [property: Id(8)] TimeSpan? RemainingTimeToLive = null,
+    [property: Id(9)] string? FetchedFrom = null
 );
 
 /// <summary>The timeline and the log position at which an entry was read.</summary>

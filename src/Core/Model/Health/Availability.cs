@@ -56,13 +56,14 @@ public sealed record Availability(
     /// <summary>True if a limit of the store is the reason for refused writes.</summary>
     internal bool IsStoreFull => Refusal is WriteRefusal.QuotaReached or WriteRefusal.IdempotencyFull;
 
-    /// <summary>True if writes may need a forced election before they can be acknowledged again.</summary>
-    internal bool MayNeedForcedElection =>
+    /// <summary>True if an operator may have to choose the node whose data replaces that of the others.</summary>
+    internal bool MayNeedChoiceOfData =>
         Refusal
             is WriteRefusal.SplitBrainDetected
                 or WriteRefusal.MastersMissing
                 or WriteRefusal.ViewLost
-                or WriteRefusal.StoreIsOlder;
+                or WriteRefusal.StoreIsOlder
+                or WriteRefusal.ClustersDiffer;
 
     /// <summary>Returns the availability that a gateway reports while it reaches no node.</summary>
     public static Availability Unreachable(string reason) =>

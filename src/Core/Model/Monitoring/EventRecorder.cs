@@ -128,7 +128,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         }
         else if (former is null || !former.InSyncSet.Contains(view.Primary))
         {
-            Good("elected", $"{view.Primary.Name} is the primary", reason);
+            bool hasRestarted = former?.InSyncSet.Any(master => master.StoreId == view.Primary.StoreId) == true;
+            string detail = hasRestarted ? $"{reason}; {InSyncRule(view.Primary.Name)}" : reason;
+            Good("elected", $"{view.Primary.Name} is the primary", detail);
         }
         else if (view.IsSplitBrain && !former.IsSplitBrain)
         {
@@ -139,6 +141,11 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             OutOfSync(former.Other!.Name, reason, view.Epoch);
         }
     }
+
+    internal void LearnerElected(string learner, string reason) =>
+        record(
+            new("second-master", EventLevel.Info, $"{learner} becomes the second master", reason) { Node = learner }
+        );
 
     internal void NotElected(string reason) => Bad(RegistryKind, "No masters can be elected", reason);
 
@@ -154,11 +161,11 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         Warning(
             "took-over",
             $"{node} took over from {formerPrimary}",
-            $"{formerPrimary} stopped answering; writes waited up to {FormatDuration(waited)}"
+            $"{formerPrimary} stopped answering; writes waited up to {FormatDuration(waited)}; {InSyncRule(node)}"
         );
 
     internal void ReceivedRole(string formerPrimary) =>
-        Info("handed-over", $"{formerPrimary} handed the primary role to {node}");
+        Info("handed-over", $"{formerPrimary} handed the primary role to {node}", InSyncRule(node));
 
     internal void WritesRefused(long epoch, string primary, string reason) =>
         RecordSeenByAll(
@@ -228,6 +235,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     internal void StoreIsFull(string reason) => Bad(QuotaKind, "Writes are refused at a limit of the store", reason);
 
     internal void StoreHasRoom() => Good(QuotaKind, "The store has room for all writes again");
+
+    private static string InSyncRule(string primary) =>
+        $"only a master in sync can become the primary, and {primary} was in sync";
 
     private static bool DropsSecondary(MasterView former, MasterView view) =>
         view.Primary == former.Primary && former.OtherInSync && !view.OtherInSync;

@@ -184,7 +184,7 @@ public sealed record LearnerReport(
 /// <param name="HighestEpoch">The highest epoch that its store has seen.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Applied">The last applied position.</param>
-/// <param name="Keys">The number of keys that it holds.</param>
+/// <param name="Keys">The number of keys that it holds. For a cache node, these are the cached ones.</param>
 /// <param name="HasReplicatedData">True if its store has replicated entries.</param>
 /// <param name="Candidate">
 /// The learner that the node, as the primary, has asked the registry to add to the in-sync set.
@@ -221,6 +221,7 @@ public sealed record LearnerReport(
 /// <param name="LiveBytes">The total size of the keys and values in its store.</param>
 /// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
 /// <param name="RedisUrl">The address of its Redis port for the clients of other nodes, if any.</param>
+/// <param name="StoredKeys">The number of replicated keys on its disk.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]
 public sealed record PingReply(
     [property: Id(0)] MasterId Id,
@@ -254,7 +255,8 @@ public sealed record PingReply(
     [property: Id(28)] long? FreeBytes = null,
     [property: Id(29)] long LiveBytes = 0,
     [property: Id(30)] MasterId[]? Reached = null,
-    [property: Id(31)] string? RedisUrl = null
+    [property: Id(31)] string? RedisUrl = null,
+    [property: Id(32)] long StoredKeys = 0
 )
 {
     /// <summary>True if the node may get a master's role now.</summary>

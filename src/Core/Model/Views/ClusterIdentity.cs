@@ -71,9 +71,6 @@ internal static class ClusterIdentity
 
     private static string DescribeCluster(PingReply[] nodes) => string.Join(", ", nodes.Select(DescribeNode));
 
-    private static string DescribeNode(PingReply node)
-    {
-        string unit = node.Keys == 1 ? "key" : "keys";
-        return $"{node.Id.Name} ({node.Keys} {unit})";
-    }
+    private static string DescribeNode(PingReply node) =>
+        $"{node.Id.Name} ({KeyCountText.Of(node.StoredKeys)} on disk, log up to {node.Last})";
 }

@@ -9,7 +9,8 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <param name="SilentNode">
 /// A node that may have the key but does not answer. If there is such a node, it is unknown whether the key exists.
 /// </param>
-internal readonly record struct LocalSearchResult(Entry? Entry, string? SilentNode = null);
+/// <param name="Holder">The other node that has the entry.</param>
+internal readonly record struct LocalSearchResult(Entry? Entry, string? SilentNode = null, string? Holder = null);
 
 /// <summary>
 /// Searches the local-only entries of all nodes for a key that the masters do not have. Looks on this node first. Then
@@ -40,14 +41,14 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
         List<string> unanswered = [.. candidates.Where(node => node != context.Name)];
         if (query is not null && await FindByQueryAsync(key, query, unanswered) is { } found)
         {
-            return new LocalSearchResult(found);
+            return found;
         }
 
         return await FindByCallsAsync(key, unanswered);
     }
 
     // Fetches from the nodes that respond to the query. Removes each node that lacks the key from the unanswered ones.
-    private async Task<Entry?> FindByQueryAsync(string key, WhoHasQuery query, List<string> unanswered)
+    private async Task<LocalSearchResult?> FindByQueryAsync(string key, WhoHasQuery query, List<string> unanswered)
     {
         int nextHolder = 0;
         while (true)
@@ -60,7 +61,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
                 LocalReply? reply = await FetchAsync(holder, key);
                 if (reply?.Entry is { } entry)
                 {
-                    return entry;
+                    return new LocalSearchResult(entry, Holder: holder);
                 }
 
                 if (reply is not null)
@@ -84,7 +85,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
             {
                 if (await FetchFromAnyAsync(key, nodes, unanswered) is { } found)
                 {
-                    return new LocalSearchResult(found);
+                    return found;
                 }
             }
 
@@ -111,7 +112,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 
     // Calls all these nodes at once. Returns the first entry found, without waiting for the other calls. Removes each
     // node that lacks the key from the unanswered ones.
-    private async Task<Entry?> FetchFromAnyAsync(string key, string[] nodes, List<string> unanswered)
+    private async Task<LocalSearchResult?> FetchFromAnyAsync(string key, string[] nodes, List<string> unanswered)
     {
         List<Task<(string Node, LocalReply? Reply)>> calls = [.. nodes.Select(FetchFromAsync)];
         while (calls.Count > 0)
@@ -122,7 +123,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
             if (reply?.Entry is { } entry)
             {
                 calls.ForEach(context.RunInBackground);
-                return entry;
+                return new LocalSearchResult(entry, Holder: node);
             }
 
             if (reply is not null)

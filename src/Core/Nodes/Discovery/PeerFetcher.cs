@@ -5,8 +5,8 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Discovery;
 
-/// <summary>A node's reply to a fetch, and the time at which the request was sent.</summary>
-internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt)
+/// <summary>A node's reply to a fetch, the time at which the request was sent, and the node's name.</summary>
+internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt, string? Node = null)
 {
     /// <summary>Returns the age in the reply, plus the time since the request was sent.</summary>
     public TimeSpan Age(TimeProvider time) => FreshnessTimestamp.AddAges(Reply.Age, SentAt.Age(time));
@@ -150,7 +150,7 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             for (int i = 0; i < fetched.Length; i++)
             {
                 FetchReply? reply = i < replies.Length ? replies[i] : null;
-                fetched[i] = reply is null ? NoRoomInReply : new PeerReply(reply, sentAt);
+                fetched[i] = reply is null ? NoRoomInReply : new PeerReply(reply, sentAt, node);
             }
 
             return fetched;

@@ -119,7 +119,8 @@ internal sealed class StatusReporter(
             FreeBytes: context.Store.RecentFreeBytes,
             LiveBytes: state.LiveBytes,
             Reached: observer.ReachedNodes,
-            RedisUrl: context.Settings.RedisUrl
+            RedisUrl: context.Settings.RedisUrl,
+            StoredKeys: state.Entries
         );
     }
 
@@ -218,7 +219,7 @@ internal sealed class StatusReporter(
             return true;
         }
 
-        // If an operator may have to force an election, the key counts of former masters show which one to choose.
-        return observer.LatestAvailability.MayNeedForcedElection && context.State.Entries > 0;
+        // Only the keys on disk show an operator which node to choose.
+        return observer.LatestAvailability.MayNeedChoiceOfData;
     }
 }

@@ -115,7 +115,13 @@ internal sealed class ReadPath(
 
     /// <summary>The result of the node <paramref name="name"/> for a key that the primary does not have.</summary>
     public static ReadResult NotFound(string name, TimeSpan age) =>
-        new(ReadOutcome.NotFound, Entry: null, name, "no node has this key", age);
+        new(
+            ReadOutcome.NotFound,
+            Entry: null,
+            name,
+            "the masters do not have this key; /get also finds local-only entries",
+            age
+        );
 
     /// <summary>The result for a key that the node <paramref name="name"/> cannot serve by itself.</summary>
     public static ReadResult NotCached(string name, ForwardReason reason)
@@ -292,7 +298,7 @@ internal sealed class ReadPath(
         LocalSearchResult search = await _localSearch.FindAsync(key, query, primaryReply.Reply.LocalHolders);
         if (search.Entry is not null)
         {
-            return new ReadResult(ReadOutcome.Found, search.Entry, Name);
+            return new ReadResult(ReadOutcome.Found, search.Entry, Name, FetchedFrom: search.Holder);
         }
 
         if (search.SilentNode is not null)
@@ -301,7 +307,10 @@ internal sealed class ReadPath(
             return new ReadResult(ReadOutcome.Unavailable, Entry: null, Name, detail);
         }
 
-        return notFound;
+        return notFound with
+        {
+            Detail = "no node has this key",
+        };
     }
 
     private ReadResult NotFound(PeerReply fetched) => NotFound(Name, fetched.Age(context.Time));
@@ -325,7 +334,8 @@ internal sealed class ReadPath(
             Age: fetched.Age(context.Time),
             IsStored: isCached,
             Origin: origin,
-            RemainingTimeToLive: timeToLive
+            RemainingTimeToLive: timeToLive,
+            FetchedFrom: fetched.Node == Name ? null : fetched.Node
         );
     }
 

@@ -11,6 +11,9 @@ internal static partial class KnownHeaders
 {
     public const string NodeName = "Diststore-Node";
 
+    /// <summary>The node from which the responding node has fetched the value.</summary>
+    public const string FetchedFrom = "Diststore-Fetched-From";
+
     /// <summary>The sequence of a write in the log. A later read can ask for a result that includes it.</summary>
     public const string Sequence = "Diststore-Sequence";
 

@@ -60,13 +60,17 @@ internal sealed class NodeHeaders
         }
     }
 
-    /// <summary>Sets the node name, the cache status, the age and the remaining time to live.</summary>
+    /// <summary>Sets the names of the nodes, the cache status, the age and the remaining time to live.</summary>
     public static void Set(IHeaderDictionary headers, in ReadResult read)
     {
         NodeHeaders values = Of(read.Node);
         headers[KnownHeaders.NodeName] = values._name;
         int statusIndex = ((int)read.ForwardReason * 2) + (read.IsStored ? 1 : 0);
         headers[CacheStatusName] = values._cacheStatus[statusIndex];
+        if (read.FetchedFrom is { } holder)
+        {
+            headers[KnownHeaders.FetchedFrom] = Of(holder)._name;
+        }
 
         // TimeSpan.MaxValue stands for an unknown age.
         if (read.Age != TimeSpan.MaxValue)
