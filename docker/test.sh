@@ -82,7 +82,7 @@ start_source() {
   await "*process_id:${source_pid}[!0-9]*" anonymous INFO server
 }
 
-# The commands of the main README. Nothing waits after "up", because a user's next command must work at once.
+# The move of README.md. Nothing waits after "up", because a user's next command must work at once.
 check_import() {
   step "starting beside a Redis, and importing from it"
   start_source

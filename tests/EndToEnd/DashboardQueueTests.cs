@@ -7,7 +7,7 @@ using Microsoft.Playwright;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// The dashboard while BullMQ and Sidekiq run. If <c>DISTSTORE_PICTURES</c> names a folder, the test saves the pictures
+/// The dashboard while BullMQ and Sidekiq run. If <c>DISTSTORE_PICTURES</c> names a folder, the test saves a picture
 /// of the docs there.
 /// </summary>
 [Trait("Category", "nightly")]
@@ -41,7 +41,6 @@ public sealed class DashboardQueueTests(DashboardTests.Machine machine) : IClass
             .First;
         Assert.Equal("bull:mail:wait", await longest.InnerTextAsync());
         await page.GetByText("blocked Redis clients").WaitForAsync();
-        await SavePictureAsync(page, "overview.png");
 
         // BullMQ removes a job when it is done, so the worker must wait while the test reads.
         bullMq.Pause();
@@ -60,8 +59,7 @@ public sealed class DashboardQueueTests(DashboardTests.Machine machine) : IClass
     {
         if (Environment.GetEnvironmentVariable("DISTSTORE_PICTURES") is { } folder)
         {
-            await page.SetViewportSizeAsync(1280, name == "overview.png" ? 1300 : 720);
-            await page.WaitForTimeoutAsync(20_000); // for the charts
+            await page.SetViewportSizeAsync(1280, 720);
             await page.ScreenshotAsync(new() { Path = Path.Combine(folder, name) });
         }
     }
