@@ -6,8 +6,7 @@ namespace Diststore.Cli.Redis;
 
 /// <summary>
 /// Collects the names of the keys that change at a server, by <c>CLIENT TRACKING BCAST</c>. The server does not tell
-/// their database. After a <i>gap</i>, any key may have changed: a flush, a new connection, or too many names.
-/// Thread-safe, but calls of <see cref="WasEmptiedAsync"/> must not overlap.
+/// their database. Thread-safe.
 /// </summary>
 internal sealed class ChangedNames(RedisServer server)
 {
@@ -17,16 +16,17 @@ internal sealed class ChangedNames(RedisServer server)
 
     private static readonly RedisChannel Channel = RedisChannel.Literal("__redis__:invalidate");
 
+    private readonly Lock _lock = new();
     private readonly ISubscriber _subscriber = server.Connection.GetSubscriber();
     private ChannelMessageQueue _messages = null!; // set by Subscribe
+    private HashSet<RedisKey>? _names; // null if any key may have changed; guarded by _lock
+    private long _bytes; // guarded by _lock
+    private long _gaps; // written under _lock
 
-    private readonly Lock _lock = new(); // guards the fields below
-    private HashSet<RedisKey> _names = []; // since the last gap, or since they were taken
-    private long _bytes;
-    private bool _hasGap; // since the names were taken
-    private Gap? _unexaminedGap;
+    /// <summary>The number of flushes and new connections so far. Their changes have no names.</summary>
+    public long Gaps => Volatile.Read(ref _gaps);
 
-    /// <summary>Begins to subscribe. <see cref="WasEmptiedAsync"/> waits for that, and begins the tracking.</summary>
+    /// <summary>Begins to subscribe. <see cref="CatchUpAsync"/> fails until the library has connected.</summary>
     public void Subscribe()
     {
         // Only the library's queue keeps the order of the messages. The handler runs later, and keeps the queue short.
@@ -34,64 +34,31 @@ internal sealed class ChangedNames(RedisServer server)
         _subscriber.Subscribe(Channel, (_, _) => ReadMessages(), CommandFlags.FireAndForget);
     }
 
-    /// <summary>Returns the names that have arrived since the last call; null if any key may have changed.</summary>
+    /// <summary>Waits for the names of all earlier changes. One caller at a time.</summary>
+    public async Task CatchUpAsync()
+    {
+        long subscriber = await FindSubscriberAsync();
+        ReadMessages();
+
+        // The library replaces a lost connection silently. After that, the redirect no longer names the subscriber.
+        if ((long)await server.CallAsync(0, "CLIENT", "GETREDIR") != subscriber)
+        {
+            AddGap();
+            await server.CallAsync(0, "CLIENT", "TRACKING", "OFF");
+            await server.CallAsync(0, "CLIENT", "TRACKING", "ON", "REDIRECT", subscriber, "BCAST");
+        }
+    }
+
+    /// <summary>Returns the names since the last call; null if any key may have changed.</summary>
     public byte[][]? Take()
     {
         lock (_lock)
         {
-            byte[][]? names = _hasGap ? null : [.. _names.Select(static name => (byte[])name!)];
-
-            // The examination of a gap still needs the names.
-            if (_unexaminedGap is null)
-            {
-                _names = [];
-                _bytes = 0;
-                _hasGap = false;
-            }
-
+            byte[][]? names = _names?.Select(static name => (byte[])name!).ToArray();
+            _names = [];
+            _bytes = 0;
             return names;
         }
-    }
-
-    /// <summary>
-    /// Waits for all earlier changes. Returns true if a gap since the last call has left the server without keys.
-    /// </summary>
-    public async Task<bool> WasEmptiedAsync()
-    {
-        await RenewTrackingAsync();
-        if (Volatile.Read(ref _unexaminedGap) is not { } gap)
-        {
-            return false;
-        }
-
-        bool wasEmptied = gap.HasFlush ? !await HasUnchangedKeyAsync() : await server.IsEmptyAsync();
-        lock (_lock)
-        {
-            if (ReferenceEquals(_unexaminedGap, gap))
-            {
-                _unexaminedGap = null;
-            }
-        }
-
-        return wasEmptied;
-    }
-
-    // Programs write again right after a flush. So only a key that has not changed since shows that any key was left.
-    private async Task<bool> HasUnchangedKeyAsync()
-    {
-        await foreach (KeyName[] page in server.ScanAsync((await server.CountKeysAsync()).Keys))
-        {
-            await RenewTrackingAsync();
-            lock (_lock)
-            {
-                if (Array.Exists(page, key => !_names.Contains(key.Bytes)))
-                {
-                    return true;
-                }
-            }
-        }
-
-        return false;
     }
 
     private void ReadMessages()
@@ -102,11 +69,15 @@ internal sealed class ChangedNames(RedisServer server)
             {
                 // A null name stands for a flush. As values, the names 7 and 7.0 would be equal.
                 RedisValue name = message.Message;
-                if (name.IsNull || _bytes > MaxBytes)
+                if (name.IsNull)
                 {
-                    AddGap(isFlush: name.IsNull);
+                    AddGap();
                 }
-                else if (_names.Add((byte[])name!))
+                else if (_bytes > MaxBytes)
+                {
+                    _names = null;
+                }
+                else if (_names?.Add((byte[])name!) == true)
                 {
                     _bytes += name.Length() + NameOverheadBytes;
                 }
@@ -114,33 +85,12 @@ internal sealed class ChangedNames(RedisServer server)
         }
     }
 
-    private void AddGap(bool isFlush)
+    private void AddGap()
     {
         lock (_lock)
         {
-            // Otherwise the keys that were written between two flushes would seem to have survived the first one.
-            bool followsFlush = _unexaminedGap is { HasFlush: true };
-            if (!followsFlush || _bytes > MaxBytes)
-            {
-                _names = [];
-                _bytes = 0;
-            }
-
-            _hasGap = true;
-            _unexaminedGap = new Gap(HasFlush: isFlush || followsFlush);
-        }
-    }
-
-    // The library replaces a lost connection silently. After that, the redirect no longer names the subscriber.
-    private async Task RenewTrackingAsync()
-    {
-        long subscriber = await FindSubscriberAsync();
-        ReadMessages();
-        if ((long)await server.CallAsync(0, "CLIENT", "GETREDIR") != subscriber)
-        {
-            AddGap(isFlush: false);
-            await server.CallAsync(0, "CLIENT", "TRACKING", "OFF");
-            await server.CallAsync(0, "CLIENT", "TRACKING", "ON", "REDIRECT", subscriber, "BCAST");
+            _names = null;
+            _gaps++;
         }
     }
 
@@ -156,6 +106,4 @@ internal sealed class ChangedNames(RedisServer server)
         return id
             ?? throw new CommandFailedException(ExitCode.Unavailable, $"the subscription at {server.Name} is lost");
     }
-
-    private sealed record Gap(bool HasFlush);
 }

@@ -21,7 +21,7 @@ internal sealed class Comparison
     public void Report(Terminal terminal)
     {
         Skipped.Report(terminal, "could not be copied");
-        Kept.Report(terminal, "stayed in the target and would not fit into the source");
+        Kept.Report(terminal, "stayed in the target; an import to the source skips such keys");
         Conflicts.Report(terminal, "kept the former value in the target");
         if (Conflicts.Count > 0)
         {

@@ -179,7 +179,7 @@ internal sealed class RedisImport(
 
         if (await writer.FindReasonToKeepAsync(key.Name) is { } reasonToKeep)
         {
-            comparison.Conflicts.Add($"that value would not fit into the source: {reasonToKeep}", key.Name);
+            comparison.Conflicts.Add($"an import to the source skips that value: {reasonToKeep}", key.Name);
         }
         else
         {

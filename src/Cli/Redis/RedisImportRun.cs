@@ -40,8 +40,8 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         Check(survey, unsupported, limits);
         if (IsDryRun)
         {
-            long? deleted = Replaces ? await ReportDeletesAsync(import) : null;
-            return new RedisImportOutput(survey.Keys, unsupported.Count, Different: 0, deleted);
+            var counts = new RedisImportOutput(survey.Keys, unsupported.Count, Different: 0);
+            return Replaces ? await AddDeletesAsync(counts, import) : counts;
         }
 
         if (await import.SharesDataAsync())
@@ -122,7 +122,10 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
 
         if (targetHasKeys && !Replaces)
         {
-            throw Refusal($"{target.Name} is not empty; --replace overwrites or deletes all matching keys");
+            throw Refusal(
+                $"{target.Name} is not empty; --replace overwrites or deletes its keys, "
+                    + "and --replace --dry-run shows what it would delete"
+            );
         }
     }
 
@@ -162,15 +165,16 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         }
     }
 
-    // Returns the number of keys that an import would delete.
-    private async Task<long> ReportDeletesAsync(RedisImport import)
+    // Reports and counts the keys that only the target has.
+    private async Task<RedisImportOutput> AddDeletesAsync(RedisImportOutput counts, RedisImport import)
     {
         var surplus = new KeyFindings();
         var kept = new KeyFindings();
         await import.FindOthersAsync(surplus, kept);
-        kept.Report(terminal, "would stay in the target and would not fit into the source");
+        kept.Report(terminal, "would stay in the target; an import to the source skips such keys");
         surplus.Report(terminal, "would be deleted in the target");
-        return surplus.Count;
+        terminal.Report("keys that both sides have would be overwritten in the target");
+        return counts with { Skipped = counts.Skipped + kept.Count, Deleted = surplus.Count };
     }
 
     private RedisImportOutput Report(Comparison comparison, long copied)

@@ -73,18 +73,8 @@ internal sealed class RedisServer : IAsyncDisposable
     )
     {
         string name = $"the {role} {address}";
-        ConnectionMultiplexer connection;
-        try
-        {
-            connection = await ConnectionMultiplexer
-                .ConnectAsync(Configure(address, options, subscribes))
-                .WaitAsync(cancellationToken);
-        }
-        catch (RedisConnectionException exception)
-        {
-            throw ConnectFailure(name, exception);
-        }
-
+        ConfigurationOptions configuration = Configure(address, options, subscribes);
+        ConnectionMultiplexer connection = await OpenAsync(name, configuration, cancellationToken);
         var server = new RedisServer(connection, name, cancellationToken);
         try
         {
@@ -167,9 +157,16 @@ internal sealed class RedisServer : IAsyncDisposable
     }
 
     /// <summary>Returns the history that the server has now.</summary>
-    public async Task<SourceHistory> ReadHistoryAsync() =>
-        SourceHistory.Of(await InfoAsync("default"))
-        ?? throw new CommandFailedException(ExitCode.Unavailable, $"{Name} gets no answer from its primary");
+    public async Task<SourceHistory> ReadHistoryAsync()
+    {
+        var history = new SourceHistory(await InfoAsync("all"));
+        if (IsDiststore && history.Timeline is null)
+        {
+            throw new CommandFailedException(ExitCode.Unavailable, $"{Name} gets no answer from its primary");
+        }
+
+        return history;
+    }
 
     /// <summary>Returns a setting, or null if the server does not tell it. Hosted ones often do not.</summary>
     public async Task<RedisResult?> SettingAsync(string name)
@@ -232,14 +229,6 @@ internal sealed class RedisServer : IAsyncDisposable
                 yield return [.. names.DistinctBy(Convert.ToBase64String).Select(name => new KeyName(database, name))];
             } while (cursor != "0");
         }
-    }
-
-    /// <summary>Returns whether all databases are empty. <see cref="Pattern"/> does not apply.</summary>
-    public async Task<bool> IsEmptyAsync()
-    {
-        // One call is enough for a server that has keys.
-        IEnumerable<int> used = await UsedDatabasesAsync();
-        return !used.Any() && (await CountKeysAsync()).Count == 0;
     }
 
     /// <summary>Returns whether a key matches <see cref="Pattern"/>.</summary>
@@ -364,6 +353,40 @@ internal sealed class RedisServer : IAsyncDisposable
             CommandMap = subscribes ? CommandMap.Default : CommandMap.Create(["SUBSCRIBE"], available: false),
             ReconnectRetryPolicy = new LinearRetry(1000),
         };
+    }
+
+    // Waits for a server that is busy with a script. Any other failure ends at once, as the address is probably wrong.
+    private static async Task<ConnectionMultiplexer> OpenAsync(
+        string name,
+        ConfigurationOptions configuration,
+        CancellationToken cancellationToken
+    )
+    {
+        var clock = Stopwatch.StartNew();
+        while (true)
+        {
+            // The library's exception lacks the server's error code, but its log has it.
+            var log = new StringWriter();
+            try
+            {
+                return await ConnectionMultiplexer.ConnectAsync(configuration, log).WaitAsync(cancellationToken);
+            }
+            catch (RedisConnectionException exception)
+            {
+                if (!log.ToString().Contains("BUSY ", StringComparison.Ordinal))
+                {
+                    throw ConnectFailure(name, exception);
+                }
+
+                if (clock.ElapsedMilliseconds >= configuration.AsyncTimeout)
+                {
+                    string message = $"{name} is busy with a script; --timeout extends the wait";
+                    throw new CommandFailedException(ExitCode.Unavailable, message, exception);
+                }
+            }
+
+            await Task.Delay(RetryPause, TimeProvider.System, cancellationToken);
+        }
     }
 
     private static CommandFailedException ConnectFailure(string name, RedisConnectionException exception)

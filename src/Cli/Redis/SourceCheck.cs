@@ -12,7 +12,11 @@ internal sealed class SourceCheck
     private readonly RedisServer _target;
     private readonly ChangedNames? _changes;
     private readonly SingleFlight<string?> _checks;
-    private string? _loss; // once it is set, it stays; only one check runs at a time
+
+    // The results of the last check. Only one runs at a time.
+    private SourceHistory _history;
+    private long _gaps;
+    private string? _loss; // once it is set, it stays
 
     /// <summary>Creates a check. <paramref name="changes"/> is null unless the import follows the source.</summary>
     public SourceCheck(RedisServer source, RedisServer target, ChangedNames? changes)
@@ -20,6 +24,7 @@ internal sealed class SourceCheck
         _source = source;
         _target = target;
         _changes = changes;
+        _history = source.History;
         _checks = new SingleFlight<string?>(CheckOnceAsync);
     }
 
@@ -41,23 +46,30 @@ internal sealed class SourceCheck
 
     private async Task<string?> FindLossAsync()
     {
+        long gaps = 0;
+        if (_changes is not null)
+        {
+            await _changes.CatchUpAsync();
+            gaps = _changes.Gaps;
+        }
+
         SourceHistory now = await _source.ReadHistoryAsync();
-        if (now.FindBreakSince(_source.History) is { } reason)
+        if (now.FindBreakSince(_history) is { } reason)
         {
             return reason;
         }
 
         // A source that has reported the delete of each key may be empty.
-        bool wasEmptied;
-        if (_changes is null)
+        bool hasReportedAll = _changes is not null && gaps == _gaps;
+        bool isSuddenlyEmpty = now.UsedDatabases == 0 && !hasReportedAll;
+        bool mayBeFlushed = now.MayBeFlushedSince(_history);
+        if ((isSuddenlyEmpty || mayBeFlushed) && await _target.HasKeysAsync())
         {
-            wasEmptied = await _source.IsEmptyAsync();
-        }
-        else
-        {
-            wasEmptied = await _changes.WasEmptiedAsync();
+            return mayBeFlushed ? "was flushed, and may have lost all its keys" : "has lost all its keys";
         }
 
-        return wasEmptied && await _target.HasKeysAsync() ? "has lost all its keys, as by a flush" : null;
+        _history = now;
+        _gaps = gaps;
+        return null;
     }
 }

@@ -1,30 +1,29 @@
+using System.Globalization;
+
 namespace Diststore.Cli.Redis;
 
-/// <summary>Identifies the sequence of writes from which a server's data has come.</summary>
-/// <param name="RunId">The process of a Redis; null for Diststore, whose data outlives its processes.</param>
-/// <param name="MasterId">The replication id of a replica's master; null unless the server is a replica.</param>
-/// <param name="IsLinkDown">True for a replica that is not in sync.</param>
-/// <param name="Timeline">The timeline of a Diststore cluster; null for Redis. No two clusters have the same.</param>
-internal sealed record SourceHistory(string? RunId, string? MasterId, bool IsLinkDown, string? Timeline)
+/// <summary>A server's report on the origin of its data, at one moment.</summary>
+/// <param name="info">The fields of <c>INFO all</c>.</param>
+internal sealed class SourceHistory(Dictionary<string, string> info)
 {
-    /// <summary>Reads the fields of INFO. Returns null for a node that got no answer from its primary.</summary>
-    public static SourceHistory? Of(Dictionary<string, string> info)
-    {
-        if (info.GetValueOrDefault("server_name") == "diststore")
-        {
-            string? timeline = info.GetValueOrDefault("timeline");
-            return timeline is null ? null : new(RunId: null, MasterId: null, IsLinkDown: false, timeline);
-        }
+    /// <summary>True for a replica that is not in sync.</summary>
+    public bool IsLinkDown => info.GetValueOrDefault("master_link_status") == "down";
 
-        // A master's own id does not count, because it also changes when its first replica connects.
-        bool isReplica = info.GetValueOrDefault("role") == "slave";
-        return new SourceHistory(
-            info.GetValueOrDefault("run_id"),
-            MasterId: isReplica ? info.GetValueOrDefault("master_replid") : null,
-            IsLinkDown: info.GetValueOrDefault("master_link_status") == "down",
-            Timeline: null
+    /// <summary>The timeline of a Diststore cluster. No two clusters have the same.</summary>
+    public string? Timeline => info.GetValueOrDefault("timeline");
+
+    /// <summary>The number of databases that have keys. Their fields are named db0, db1 and so on.</summary>
+    public int UsedDatabases =>
+        info.Keys.Count(static name =>
+            name.StartsWith("db", StringComparison.Ordinal) && int.TryParse(name[2..], out _)
         );
-    }
+
+    // The data of a cluster outlives its processes.
+    private string? RunId => Timeline is null ? info.GetValueOrDefault("run_id") : null;
+
+    // A master's own id does not count, because it also changes when its first replica connects.
+    private string? MasterId =>
+        info.GetValueOrDefault("role") == "slave" ? info.GetValueOrDefault("master_replid") : null;
 
     /// <summary>Returns what has happened to the server, or null if it continues the earlier history.</summary>
     public string? FindBreakSince(SourceHistory earlier)
@@ -41,4 +40,21 @@ internal sealed record SourceHistory(string? RunId, string? MasterId, bool IsLin
 
         return Timeline == earlier.Timeline ? null : "was restored, had a forced election, or is another cluster now";
     }
+
+    /// <summary>
+    /// Returns whether there were enough flushes to empty all databases. The number of keys does not show that, because
+    /// programs write again right after a flush.
+    /// </summary>
+    public bool MayBeFlushedSince(SourceHistory earlier)
+    {
+        long flushedDatabases = CallsOf("flushdb") - earlier.CallsOf("flushdb");
+        return flushedDatabases >= Math.Max(1, earlier.UsedDatabases)
+            || CallsOf("flushall") > earlier.CallsOf("flushall");
+    }
+
+    // The field begins with "calls=7,".
+    private long CallsOf(string command) =>
+        info.TryGetValue($"cmdstat_{command}", out string? counts)
+            ? long.Parse(counts.Split('=', ',')[1], CultureInfo.InvariantCulture)
+            : 0;
 }

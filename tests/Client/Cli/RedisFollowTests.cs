@@ -159,11 +159,12 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
     [SkippableTheory]
     [InlineData("FLUSHALL")]
     [InlineData("FLUSHDB", "RPUSH queue new")]
-    [InlineData("CLIENT KILL TYPE pubsub", "FLUSHALL")]
+    [InlineData("CLIENT KILL TYPE pubsub", "FLUSHALL", "SET new 1")]
+    [InlineData("MULTI", "FLUSHALL", "CONFIG RESETSTAT", "EXEC")] // as a server that counts no commands
     public async Task A_flush_of_all_keys_during_a_round_destroys_nothing(params string[] commands)
     {
         using Wire source = await Wire.ConnectAsync(_redis.Port);
-        await AssertLossDestroysNothingAsync(source, _redis.Port, "has lost all its keys", () =>
+        await AssertLossDestroysNothingAsync(source, _redis.Port, "lost all its keys", () =>
             source.SendAsync(commands)
         );
     }
@@ -296,7 +297,7 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
 
         async Task<byte[][]?> TakeAsync()
         {
-            await server.RepeatAsync(changes.WasEmptiedAsync);
+            await server.RepeatAsync(changes.CatchUpAsync);
             return changes.Take();
         }
     }

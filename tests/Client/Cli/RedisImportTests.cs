@@ -15,6 +15,7 @@ namespace Diststore.Client.Tests.Cli;
 public sealed partial class RedisImportTests
 {
     private const int MiB = 1 << 20;
+    private const string BeforeComparison = "comparing both sides";
     private const string Binary = "\0\u00ff\r\n%";
 
     private static readonly long Tomorrow = DateTimeOffset.UtcNow.AddDays(1).ToUnixTimeMilliseconds();
@@ -280,16 +281,42 @@ public sealed partial class RedisImportTests
         Assert.Equal(["[old 1 2]"], await SendAsync(node.RedisPort, "MGET both one two"));
     }
 
-    [SkippableFact]
-    public async Task A_source_that_is_flushed_before_the_comparison_gets_no_advice_to_repeat()
+    [SkippableTheory]
+    [InlineData("copying and comparing takes")]
+    [InlineData(BeforeComparison)]
+    public async Task A_source_that_is_flushed_and_written_again_replaces_nothing(string moment)
     {
         using RealRedis redis = await RealRedis.StartAsync();
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
         await SendAsync(redis.Port, "SET a 1");
+        await SendAsync(node.RedisPort, "SET a 1");
+        using var messages = new PausingWriter(moment, () => SendAsync(redis.Port, "FLUSHALL", "SET new 1"));
 
-        CliRun run = await ImportWithPauseAsync(redis.Port, node.RedisPort, () => SendAsync(redis.Port, "FLUSHALL"));
+        CliRun run = await new Surroundings { Error = messages }.RunAsync([
+            .. Arguments(redis.Port, node.RedisPort),
+            "--replace",
+        ]);
 
         AssertRun(run, ExitCode.Refused, "", "the target may now have the only copy");
+        Assert.Equal(["1"], await SendAsync(node.RedisPort, "GET a"));
+    }
+
+    [SkippableFact]
+    public async Task The_import_waits_for_a_source_that_is_busy_at_the_start()
+    {
+        using RealRedis redis = await RealRedis.StartAsync("--lua-time-limit", "10");
+        await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        using Wire script = await Wire.ConnectAsync(redis.Port);
+        using Wire other = await Wire.ConnectAsync(redis.Port);
+        await script.AskAsync("SET a 1");
+        await script.WriteAsync(Wire.Encode($"EVAL {Wire.Quote("while true do end")} 0"));
+        await Eventually.TrueAsync(async () => await other.AskAsync("PING") != "+PONG");
+
+        Task<CliRun> patient = ImportAsync(redis.Port, node.RedisPort);
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort, "--timeout", "1s"), ExitCode.Unavailable, "", "busy");
+        await other.AskAsync("SCRIPT KILL");
+
+        AssertRun(await patient, ExitCode.Success, "1\t0\t0\n");
     }
 
     [SkippableFact]
@@ -644,7 +671,9 @@ public sealed partial class RedisImportTests
         new Surroundings().RunAsync([.. Arguments(from, to), .. options]);
 
     private static Task<CliRun> ImportWithPauseAsync(int from, int to, Func<Task> beforeComparison) =>
-        new Surroundings { Error = new PausingWriter(beforeComparison) }.RunAsync(Arguments(from, to));
+        new Surroundings { Error = new PausingWriter(BeforeComparison, beforeComparison) }.RunAsync(
+            Arguments(from, to)
+        );
 
     private static async Task<string[]> SendAsync(int port, params string[] commands)
     {
@@ -669,14 +698,14 @@ public sealed partial class RedisImportTests
         public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddHours(1);
     }
 
-    private sealed class PausingWriter(Func<Task> beforeComparison) : StringWriter
+    private sealed class PausingWriter(string message, Func<Task> pause) : StringWriter
     {
         public override void WriteLine(string? value)
         {
             base.WriteLine(value);
-            if (value?.EndsWith("comparing both sides", StringComparison.Ordinal) == true)
+            if (value?.Contains(message, StringComparison.Ordinal) == true)
             {
-                Task.Run(beforeComparison).GetAwaiter().GetResult();
+                Task.Run(pause).GetAwaiter().GetResult();
             }
         }
     }
