@@ -103,6 +103,7 @@ public sealed class AccessTests : IDisposable
 
         using Wire wire = await Wire.ConnectAsync(redisPort);
         Assert.Contains(Reason, await wire.AskAsync("GET k"), StringComparison.Ordinal);
+        Assert.Contains(Reason, await wire.AskAsync("PING"), StringComparison.Ordinal);
         await WaitForLineAsync(gateway, Reason);
     }
 

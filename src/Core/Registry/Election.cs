@@ -102,28 +102,38 @@ internal static class Election
     public static string Explain(PingReply[] ranked, string? writer = null)
     {
         string winner = ranked[0].Id.Name;
-        long mostKeys = KeysOf(ranked[0], writer);
         if (ranked.Length == 1)
         {
-            return $"{winner} is the only candidate, with {KeyCountText.Of(mostKeys)}";
+            return $"{winner} is the only candidate, with {DescribeKeys(ranked[0], writer)}";
         }
 
-        string counts = string.Join(", ", ranked.Take(MaxNodesShown).Select(Describe));
+        string counts = string.Join(
+            ", ",
+            ranked.Take(MaxNodesShown).Select(node => $"{node.Id.Name}: {DescribeKeys(node, writer)}")
+        );
         if (ranked.Length > MaxNodesShown)
         {
             counts += $", and {ranked.Length - MaxNodesShown} more";
         }
 
-        bool isTie = KeysOf(ranked[1], writer) == mostKeys;
+        bool isTie = KeysOf(ranked[1], writer) == KeysOf(ranked[0], writer);
         return isTie
             ? $"{winner} is the first by name of the candidates with the most keys ({counts})"
             : $"{winner} is the candidate with the most keys ({counts})";
+    }
 
-        string Describe(PingReply node)
+    private static string DescribeKeys(PingReply node, string? writer)
+    {
+        string count = KeyCountText.Of(KeysOf(node, writer));
+        if (node.Id.Name == writer)
         {
-            string count = $"{node.Id.Name}: {KeyCountText.Of(KeysOf(node, writer))}";
-            return node.Id.Name == writer ? $"{count} with its first write" : count;
+            return $"{count} with its first write";
         }
+
+        // Otherwise a former master with an empty cache would seem to have lost its data.
+        return node.StoredKeys > node.Keys
+            ? $"{count} in its cache and {KeyCountText.Of(node.StoredKeys)} still on disk"
+            : count;
     }
 
     private static long KeysOf(PingReply node, string? writer) => node.Id.Name == writer ? node.Keys + 1 : node.Keys;

@@ -443,7 +443,8 @@ public sealed class MasterRegistry : IRegistry
         if (_awaitedMaster is null)
         {
             long epoch = ViewRecovery.NextEpoch(remembered, detector.Replies);
-            await ReplaceAsync(stored, remembered with { Epoch = epoch }, "the storage had lost the view");
+            const string Reason = "the registry had no current record of the masters, and took the one on their disks";
+            await ReplaceAsync(stored, remembered with { Epoch = epoch }, Reason);
         }
         else
         {

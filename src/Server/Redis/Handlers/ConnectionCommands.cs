@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Model;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
@@ -175,10 +176,13 @@ internal static class ConnectionCommands
             throw new CommandException(Errors.Arity("ping"));
         }
 
-        CommandContext.Require(
-            !session.Services.Cluster.Store.HasLostPrimary || session.IsSubscribed || session.Multi is not null,
-            Errors.LostPrimary
-        );
+        IDiststore store = session.Services.Cluster.Store;
+        if (store.HasLostPrimary && !session.IsSubscribed && session.Multi is null)
+        {
+            string? reason = (store as INodeAccess)?.NotReadyReason;
+            throw new CommandException(reason is null ? Errors.LostPrimary : $"LOADING {reason}");
+        }
+
         if (session.IsResp2Subscriber)
         {
             reply.Array(2);
