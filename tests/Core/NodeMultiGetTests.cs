@@ -94,6 +94,15 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task While_the_masters_are_missing_the_status_counts_no_cached_keys()
+    {
+        ClusterStatus status = await _node.GetStatusAsync(); // the primary answers no ping
+
+        Assert.Equal(0, status.Nodes.Single(static node => node.Reachable).Keys);
+        Assert.Equal(1, (await _node.PingAsync(write: false)).Keys);
+    }
+
+    [Fact]
     public async Task Many_missing_keys_are_fetched_in_batches_until_the_result_is_full()
     {
         string[] keys = [.. Enumerable.Range(0, MultiGetRequest.MaxKeys).Select(static i => $"k{i}")];

@@ -44,7 +44,10 @@ public static class NodeRoles
 /// status.
 /// </param>
 /// <param name="Reachable">True if the node answered. If not, its key count, positions and epoch are zero.</param>
-/// <param name="Keys">The number of keys that it holds, as a master, in its cache, or local-only.</param>
+/// <param name="Keys">
+/// The number of keys that it holds, as a master, in its cache, or local-only. While an operator may have to choose
+/// whose data to keep, the number of replicated keys on its disk.
+/// </param>
 /// <param name="Applied">The last position that its reads include.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Epoch">The highest epoch that it has seen.</param>

@@ -154,6 +154,6 @@ internal static class ViewRecovery
     }
 
     private static string DescribeStore(PingReply reply) =>
-        $"{reply.Id.Name} has {KeyCountText.Of(reply.StoredKeys)} on disk, up to {reply.Last}, "
+        $"{reply.Id.Name} holds {KeyCountText.Of(reply.StoredKeys)} on disk, up to {reply.Last}, "
         + $"from {reply.View?.ToString() ?? "no view"}";
 }

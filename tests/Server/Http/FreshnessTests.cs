@@ -287,6 +287,12 @@ public sealed class FreshnessTests : IAsyncLifetime
             headers += $"Idempotency-Position: {new CommittedPosition(Guid.Empty, 0)}\r\n";
         }
 
+        if (status != 404 && path is "/get/{key}" or "/v1/kv/{key}")
+        {
+            Func<ReadResult, ReadResult> shown = _server.Store.Shown;
+            _server.Store.Shown = read => shown(read) with { FetchedFrom = "n2" };
+        }
+
         Answer answer = await _server.SendAsync(method, target, headers, body);
         Assert.Equal(status, answer.Status);
 
@@ -297,6 +303,7 @@ public sealed class FreshnessTests : IAsyncLifetime
                 "Age",
                 "Cache-Status",
                 "Diststore-Expires-In",
+                "Diststore-Fetched-From",
                 "Diststore-Sequence",
                 "ETag",
                 "Idempotency-Position",

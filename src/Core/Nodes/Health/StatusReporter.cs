@@ -29,9 +29,9 @@ internal sealed class StatusReporter(
         string[] members = [.. context.Transport.Members];
         PingReply?[] pings = await Task.WhenAll(members.Select(PingAsync));
         MasterView? newestView = roleManager.Views.Newest;
-        NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ToStatus(name, ping, newestView))];
         PingReply[] replies = [.. pings.OfType<PingReply>()];
         MastersStatus? masters = observer.Update(replies);
+        NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ToStatus(name, ping, newestView))];
         VoterReport[] voterReports = [.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()];
         VoterStatus[] voters = VoterReport.Merge(voterReports).Voters;
         DownNode[] down = [.. context.Settings.Down().ExceptBy(members, static node => node.Name)];
@@ -124,7 +124,7 @@ internal sealed class StatusReporter(
         );
     }
 
-    private static NodeStatus ToStatus(string name, PingReply? ping, MasterView? newestView)
+    private NodeStatus ToStatus(string name, PingReply? ping, MasterView? newestView)
     {
         if (ping is null)
         {
@@ -147,11 +147,13 @@ internal sealed class StatusReporter(
             role = newestView.RoleOf(ping.Id);
         }
 
+        // Only the keys on disk show an operator whose data to keep.
+        long keys = observer.LatestAvailability.MayNeedChoiceOfData ? ping.StoredKeys : ping.Keys;
         return new NodeStatus(
             name,
             role,
             Reachable: true,
-            ping.Keys,
+            keys,
             ping.Applied,
             ping.Last,
             ping.HighestEpoch,
@@ -219,7 +221,7 @@ internal sealed class StatusReporter(
             return true;
         }
 
-        // Only the keys on disk show an operator which node to choose.
-        return observer.LatestAvailability.MayNeedChoiceOfData;
+        // While no master is left, a former one competes for the role of the learner with the keys on its disk.
+        return observer.LatestAvailability.MayNeedChoiceOfData && context.State.Entries > 0;
     }
 }
