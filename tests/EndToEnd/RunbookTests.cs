@@ -148,7 +148,9 @@ public sealed partial class RunbookTests
                 .Select(static word =>
                     Digits().Replace(Regex.Escape(word).Replace(@"\.\.\.", ".*?", StringComparison.Ordinal), @"\d+")
                 );
-            return Regex.IsMatch(output, $@"(^|\n)\s*{string.Join(@"\s+", words)}\s*$");
+
+            // A slow command shows its progress, and erases that line with a carriage return.
+            return Regex.IsMatch(output, $@"(^|[\r\n])\s*{string.Join(@"\s+", words)}\s*$");
         }
 
         [GeneratedRegex(
