@@ -413,12 +413,7 @@ internal sealed class RedisServer : IAsyncDisposable
 
     private async Task<string> TypeAsync(KeyName key) => (string)(await CallAsync(key.Database, "TYPE", key.Bytes))!;
 
-    // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
-    private async Task<IEnumerable<int>> UsedDatabasesAsync()
-    {
-        Dictionary<string, string> keyspace = await InfoAsync("keyspace");
-        return keyspace.Keys.Select(static field => int.Parse(field.AsSpan("db".Length), CultureInfo.InvariantCulture));
-    }
+    private async Task<int[]> UsedDatabasesAsync() => new SourceHistory(await InfoAsync("keyspace")).UsedDatabases;
 
     private async Task DescribeAsync()
     {
@@ -433,9 +428,9 @@ internal sealed class RedisServer : IAsyncDisposable
 
         // Redis reads its files after a start. A new cluster elects its masters at the first command.
         await CallAsync(0, "EXISTS", "key");
-        int usedCount = (await UsedDatabasesAsync()).DefaultIfEmpty().Max() + 1;
-        DatabaseCount = (int?)await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount);
         History = await ReadHistoryAsync();
+        int usedCount = History.UsedDatabases.DefaultIfEmpty().Max() + 1;
+        DatabaseCount = (int?)await SettingAsync("databases") ?? Math.Max(DefaultDatabaseCount, usedCount);
         HasExactExpiry = await KnowsAsync("PEXPIRETIME", "key");
         HasFieldExpiry = await KnowsAsync("HPTTL", "key", "FIELDS", 1, "field");
     }

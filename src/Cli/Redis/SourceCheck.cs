@@ -61,7 +61,7 @@ internal sealed class SourceCheck
 
         // A source that has reported the delete of each key may be empty.
         bool hasReportedAll = _changes is not null && gaps == _gaps;
-        bool isSuddenlyEmpty = now.UsedDatabases == 0 && !hasReportedAll;
+        bool isSuddenlyEmpty = now.UsedDatabases.Length == 0 && !hasReportedAll;
         bool mayBeFlushed = now.MayBeFlushedSince(_history);
         if ((isSuddenlyEmpty || mayBeFlushed) && await _target.HasKeysAsync())
         {

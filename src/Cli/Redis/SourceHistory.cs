@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Diststore.Cli.Redis;
 
 /// <summary>A server's report on the origin of its data, at one moment.</summary>
-/// <param name="info">The fields of <c>INFO all</c>.</param>
+/// <param name="info">The fields of <c>INFO</c>.</param>
 internal sealed class SourceHistory(Dictionary<string, string> info)
 {
     /// <summary>True for a replica that is not in sync.</summary>
@@ -12,11 +12,8 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
     /// <summary>The timeline of a Diststore cluster. No two clusters have the same.</summary>
     public string? Timeline => info.GetValueOrDefault("timeline");
 
-    /// <summary>The number of databases that have keys. Their fields are named db0, db1 and so on.</summary>
-    public int UsedDatabases =>
-        info.Keys.Count(static name =>
-            name.StartsWith("db", StringComparison.Ordinal) && int.TryParse(name[2..], out _)
-        );
+    /// <summary>The databases that have keys.</summary>
+    public int[] UsedDatabases => [.. info.Keys.Select(DatabaseOf).OfType<int>()];
 
     // The data of a cluster outlives its processes.
     private string? RunId => Timeline is null ? info.GetValueOrDefault("run_id") : null;
@@ -48,9 +45,13 @@ internal sealed class SourceHistory(Dictionary<string, string> info)
     public bool MayBeFlushedSince(SourceHistory earlier)
     {
         long flushedDatabases = CallsOf("flushdb") - earlier.CallsOf("flushdb");
-        return flushedDatabases >= Math.Max(1, earlier.UsedDatabases)
+        return flushedDatabases >= Math.Max(1, earlier.UsedDatabases.Length)
             || CallsOf("flushall") > earlier.CallsOf("flushall");
     }
+
+    // The fields are named db0, db1 and so on. Other sections of Redis 8 also have fields that begin with "db".
+    private static int? DatabaseOf(string field) =>
+        field.StartsWith("db", StringComparison.Ordinal) && int.TryParse(field[2..], out int number) ? number : null;
 
     // The field begins with "calls=7,".
     private long CallsOf(string command) =>
