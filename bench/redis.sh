@@ -5,6 +5,7 @@
 # The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
 # unless BENCH_PEERS names a folder that has them. BENCH_CASES selects some of the parts:
 #   peers    GET and SET, against the peers
+#   gateway  GET and SET at a gateway, against a cache node
 #   costs    thread switches and processor time for each write, on each node
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
 #   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
@@ -61,7 +62,8 @@ replace_nodes() { # OPTION...
   rm -r "$work/data"
   start_nodes "$@"
 }
-selected() { [[ " ${BENCH_CASES:-peers costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+selected() { [[ " ${BENCH_CASES:-peers gateway costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+if selected gateway; then publish src/Gateway; fi
 if selected jobs || selected backlog || selected wakeups || selected blocked; then
   need_node_packages workers.js
 fi
@@ -118,6 +120,35 @@ compare_peers() {
   done
   stop_valkeys
   stop kvrocks
+}
+
+# --- A gateway and a cache node are both one hop away from the primary. The cases are "TEXT|TARGET|COMMAND CONNECTIONS".
+gateway_cases=(
+  'a lone `GET`|0.9|get 1'
+  '`GET`, 50 connections|0.75|get 50'
+  'a lone `SET`|0.9|set 1'
+  '`SET`, 50 connections|0.9|set 50')
+
+compare_gateway() {
+  start_gateway --Diststore:Redis:Port="$free_port"
+  address[gateway]=127.0.0.1:$free_port
+  rate primary fill 50 64 1000 >/dev/null
+  echo
+  echo "| a second | gateway | cache node | ratio | target |"
+  echo "| --- | --- | --- | --- | --- |"
+  for case in "${gateway_cases[@]}"; do
+    IFS='|' read -r text target load <<<"$case"
+    read -r -a load <<<"$load"
+    for ((round = -1; round <= rounds; round++)); do
+      if ((round == 1)); then rm "$work"/*.rates; fi # the first two rounds warm up
+      for server in gateway other; do rate $server "${load[@]}" 1 1000 >>"$work/$server.rates"; done
+    done
+    ratio=$(ratio_of gateway other)
+    echo "| $text | $(median "$work/gateway.rates") | $(median "$work/other.rates") | $ratio | $target, $(met "$ratio" '>=' "$target") |"
+  done
+  echo
+  awk '/VmRSS/ { printf "The gateway then has %d MiB of memory.\n", $2 / 1024 }' "/proc/${pid_of[gateway]}/status"
+  stop gateway
 }
 
 # --- What a write costs each node. Times are noisy, but the switches of threads repeat.
@@ -348,6 +379,7 @@ measure_blocked() {
 echo
 echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
 if selected peers; then compare_peers; fi
+if selected gateway; then compare_gateway; fi
 if selected costs; then measure_costs; fi
 if selected queues; then compare_queues; fi
 if selected sizes || selected reads; then fill_collections; fi

@@ -93,13 +93,11 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task<HotKeys> GetHotKeysAsync();
 
     /// <summary>
-    /// Reports the statistics of a gateway. For a while, the node includes these statistics in the replies of
-    /// <see cref="IStatsGrain.ReadStatsAsync"/>.
+    /// Reports the state of a gateway. For a while, the node includes the report in the replies of
+    /// <see cref="IStatsGrain.ReadStatsAsync"/>. Returns false if the node has the reports of too many gateways.
     /// </summary>
-    /// <param name="gateway">Identifies the process of the gateway.</param>
-    /// <param name="report">The gateway's statistics, including the keys with the most requests.</param>
-    [Alias("ReportActivity")]
-    Task ReportStatsAsync(Guid gateway, ProcessStats report);
+    [Alias("ReportGateway")]
+    Task<bool> ReportStatsAsync(GatewayReport report);
 
     /// <summary>
     /// Starts the maintenance of a master. If the master stops within <paramref name="time"/>, it gets a restart grace.
@@ -118,16 +116,6 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// <summary>Records an event for an operator's request that the gateway has completed.</summary>
     [Alias("Report"), OperatorCall]
     Task ReportAsync(OperatorRequest request);
-
-    /// <summary>
-    /// Returns the cluster's nodes as soon as <see cref="MemberList.Version"/> is higher than <paramref name="known"/>,
-    /// or else after <paramref name="timeout"/>. The timeout is limited to <see cref="MaxMembersWait"/>.
-    /// </summary>
-    [Alias("WaitForMembers")]
-    Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout);
-
-    /// <summary>Maximum timeout of <see cref="WaitForMembersAsync"/>.</summary>
-    static readonly TimeSpan MaxMembersWait = TimeSpan.FromSeconds(2);
 }
 
 /// <summary>A node or a relay, as the target of <see cref="ITransport.CallInChunksAsync"/>.</summary>

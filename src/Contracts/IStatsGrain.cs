@@ -44,10 +44,16 @@ public sealed record NodeStats(
 /// <summary>The last report of a gateway.</summary>
 /// <param name="Id">Identifies the process of the gateway.</param>
 /// <param name="Stats">The requests of its clients.</param>
+/// <param name="Status">Its state.</param>
+/// <param name="Number">Counts the reports of this process.</param>
+/// <param name="IsLeaving">True if the gateway stops in an orderly way.</param>
 /// <param name="Age">The time since the node received the report.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayreport")]
 public sealed record GatewayReport(
     [property: Id(0)] Guid Id,
     [property: Id(1)] ProcessStats Stats,
-    [property: Id(2)] TimeSpan Age
+    [property: Id(3)] GatewayStatus Status,
+    [property: Id(4)] long Number,
+    [property: Id(5)] bool IsLeaving = false,
+    [property: Id(2)] TimeSpan Age = default
 );

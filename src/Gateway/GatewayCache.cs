@@ -52,14 +52,14 @@ internal sealed record GatewayCache(LocalCache? Cache, string Name, TimeSpan Max
     }
 
     /// <summary>Polls the cluster for invalidations until <paramref name="stopping"/> is cancelled.</summary>
-    public Task FollowAsync(InvalidationUpstream upstream, TimeProvider time, CancellationToken stopping)
+    public Task FollowAsync(ClusterDiststore store, TimeProvider time, CancellationToken stopping)
     {
         if (Cache is null)
         {
             return Task.CompletedTask;
         }
 
-        var poller = new GatewayInvalidationPoller(Cache, MaxStaleness, time, upstream.PollAsync);
+        var poller = new GatewayInvalidationPoller(Cache, MaxStaleness, time, store.PollInvalidationsAsync);
         return poller.RunAsync(stopping);
     }
 }

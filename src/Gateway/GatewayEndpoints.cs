@@ -1,24 +1,17 @@
 using System.Net;
 using System.Net.Sockets;
-using Orleans.Messaging;
 
 namespace Diststore.Gateway;
 
-/// <summary>
-/// Resolves the host names of the nodes that the gateway connects to. In Orleans' terms, the addresses of these nodes
-/// are "gateways". Orleans calls <see cref="GetGateways"/> before connecting, and then once per
-/// <paramref name="period"/>. The result has all addresses of a name, IPv4 first. Thread-safe.
-/// </summary>
+/// <summary>Resolves the host names of the setting <c>Cluster:Join</c>. Thread-safe.</summary>
 /// <param name="endpoints">The names or addresses.</param>
 /// <param name="lookUp">Resolves a name.</param>
-/// <param name="period">The time after which Orleans reads the addresses again.</param>
 /// <param name="time">The clock.</param>
 internal sealed class GatewayEndpoints(
     IReadOnlyList<GatewayEndpoint> endpoints,
     Func<string, CancellationToken, Task<IPAddress[]>> lookUp,
-    TimeSpan period,
     TimeProvider time
-) : IGatewayListProvider
+)
 {
     /// <summary>The limit of names in the list.</summary>
     public const int MaxNames = 100;
@@ -33,12 +26,6 @@ internal sealed class GatewayEndpoints(
     // look-up. The addresses of a name are replaced as a whole and never modified, so readers need no lock.
     private readonly IPAddress[]?[] _addresses = new IPAddress[endpoints.Count][];
     private readonly string?[] _problems = new string?[endpoints.Count];
-
-    /// <inheritdoc/>
-    public TimeSpan MaxStaleness => period;
-
-    /// <inheritdoc/>
-    public bool IsUpdatable => true;
 
     /// <summary>
     /// Parses a list such as <c>host,host:port</c>. Returns null if an item is invalid, or if there are more than
@@ -55,23 +42,20 @@ internal sealed class GatewayEndpoints(
     /// <summary>The names with their addresses or errors, for log messages.</summary>
     public string Description => string.Join(", ", endpoints.Select(Describe));
 
-    /// <inheritdoc/>
-    public Task InitializeGatewayListProvider() => Task.CompletedTask;
-
-    /// <inheritdoc/>
-    public async Task<IList<Uri>> GetGateways()
+    /// <summary>Returns all addresses of each name as <c>address:port</c>, IPv4 first.</summary>
+    public async Task<string[]> ResolveAsync()
     {
         await Task.WhenAll(endpoints.Select((endpoint, index) => LookUpAsync(endpoint.Host, index)));
-        var gateways = new List<Uri>();
+        var resolved = new List<string>();
         foreach ((int index, GatewayEndpoint endpoint) in endpoints.Index())
         {
             foreach (IPAddress address in _addresses[index] ?? [])
             {
-                gateways.Add(new IPEndPoint(address, endpoint.Port).ToGatewayUri());
+                resolved.Add(new IPEndPoint(address, endpoint.Port).ToString());
             }
         }
 
-        return gateways;
+        return [.. resolved];
     }
 
     private string Describe(GatewayEndpoint endpoint, int index)

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using Diststore.Contracts;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
@@ -7,6 +8,7 @@ using Diststore.Core.Nodes;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;
 using Diststore.Server.Http;
+using Orleans.Serialization;
 
 namespace Diststore.Gateway;
 
@@ -25,7 +27,7 @@ internal static class GatewayHostFactory
         builder.Services.AddDiststoreHttp(settings.ApplyTo);
         AddCluster(builder.Services, settings);
         settings.Listen(builder);
-        settings.ListenForRedis(builder, GetCluster);
+        settings.ListenForRedis(builder, GetStore);
 
         WebApplication app = builder.Build();
         AddGauges(app.Services, settings.Node.Name);
@@ -41,15 +43,28 @@ internal static class GatewayHostFactory
         services.AddSingleton(GatewayCache.Of(settings, TimeProvider.System));
         settings.AddConnectionGuard(services);
         services.AddSingleton<OpenGatewayCheck>();
-        services.AddSingleton<NodePool>();
-        services.AddSingleton<InvalidationUpstream>();
+        services.AddSerializer();
+        services.AddSingleton<OrleansTransport>();
+        services.AddSingleton(static provider => new NodePool<INodeGrain>(
+            provider.GetRequiredService<OrleansTransport>(),
+            provider.GetRequiredService<OpenGatewayCheck>().FindRefusal,
+            TimeProvider.System,
+            new Random(),
+            provider.GetRequiredService<ILogger<NodePool<INodeGrain>>>()
+        ));
+        services.AddSingleton<Router<INodeGrain>>();
+        services.AddSingleton<CallLimiters>();
         services.AddSingleton<StatsReporter>();
+        services.AddSingleton<Func<GatewayStatus>>(static provider =>
+            () => provider.GetRequiredService<StatsReporter>().Status
+        );
         services.AddSingleton<ClusterDiststore>();
-        services.AddSingleton<IDiststore>(GetCluster);
-        services.AddSingleton<INodeAccess>(GetCluster);
-        services.AddSingleton<IClusterEvents>(GetCluster);
-        services.AddSingleton<IClusterStats>(provider => new CachedClusterStats(
-            GetCluster(provider),
+        services.AddSingleton<OperatorCalls>();
+        services.AddSingleton<IDiststore>(GetStore);
+        services.AddSingleton<INodeAccess>(GetOperatorCalls);
+        services.AddSingleton<IClusterEvents>(GetOperatorCalls);
+        services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(
+            GetOperatorCalls(provider),
             TimeProvider.System
         ));
         services.AddHostedService<ClusterConnection>();
@@ -60,12 +75,15 @@ internal static class GatewayHostFactory
         var meters = services.GetRequiredService<IMeterFactory>();
         services.GetRequiredService<GatewayCache>().Observe(meters);
 
-        ClusterDiststore cluster = GetCluster(services);
+        OperatorCalls cluster = GetOperatorCalls(services);
         Meter meter = meters.CreateFor(name, GatewayCache.MeterName);
         meter.ObserveAvailability(NodeMeters.TagOf(name), () => cluster.Availability);
     }
 
-    private static ClusterDiststore GetCluster(IServiceProvider services) =>
+    private static OperatorCalls GetOperatorCalls(IServiceProvider services) =>
+        services.GetRequiredService<OperatorCalls>();
+
+    private static ClusterDiststore GetStore(IServiceProvider services) =>
         services.GetRequiredService<ClusterDiststore>();
 
     // For an administrative request, the node also checks the operator's access token. So the gateway attaches that

@@ -13,50 +13,33 @@ internal sealed partial class OpenGatewayCheck(GatewaySettings settings, ILogger
         + "set Diststore:Security:TokensFile as on the nodes, "
         + "or Diststore:Security:AllowOpenGateway=true to let every client read and change everything";
 
-    private volatile bool _isOpen;
+    private bool _wasOpen;
 
-    /// <summary>The reason why the gateway must serve no data, or null. Thread-safe.</summary>
-    public string? Refusal => _isOpen && !settings.Security.AllowOpenGateway ? RefusalText : null;
-
-    /// <summary>Returns a warning if the gateway is open; otherwise null.</summary>
-    public static string? FindProblem(GatewaySettings settings, string[] nodesWithTokens)
+    /// <summary>Returns the reason why the gateway must serve no data, or null. One caller at a time.</summary>
+    public string? FindRefusal(bool nodesRequireTokens)
     {
-        if (settings.HasTokens || nodesWithTokens.Length == 0)
+        bool isOpen = nodesRequireTokens && !settings.HasTokens;
+        bool isRefused = isOpen && !settings.Security.AllowOpenGateway;
+        if (isRefused && !_wasOpen)
         {
-            return null;
+            LogRefusing(RefusalText);
+        }
+        else if (isOpen && !_wasOpen)
+        {
+            LogOpen();
         }
 
-        return $"it requires no access token, but these nodes do: {string.Join(", ", nodesWithTokens)}";
-    }
-
-    /// <summary>Takes the live nodes that are known to require access tokens. One caller at a time.</summary>
-    public void Update(string[] nodesWithTokens)
-    {
-        string? problem = FindProblem(settings, nodesWithTokens);
-        bool wasOpen = _isOpen;
-        _isOpen = problem is not null;
-        if (problem is null || wasOpen)
-        {
-            return;
-        }
-
-        if (Refusal is { } refusal)
-        {
-            LogRefusing(refusal);
-        }
-        else
-        {
-            LogOpen(problem);
-        }
+        _wasOpen = isOpen;
+        return isRefused ? RefusalText : null;
     }
 
     [LoggerMessage(
         2050,
         LogLevel.Warning,
-        "Every client of this gateway can read and change everything: {Problem}. "
-            + "Set Diststore:Security:TokensFile as on the nodes."
+        "Every client of this gateway can read and change everything: it requires no access token, "
+            + "but nodes do. Set Diststore:Security:TokensFile as on the nodes."
     )]
-    private partial void LogOpen(string problem);
+    private partial void LogOpen();
 
     [LoggerMessage(2051, LogLevel.Error, "All clients are refused: {Reason}.")]
     private partial void LogRefusing(string reason);

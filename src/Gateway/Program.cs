@@ -9,7 +9,7 @@ using Diststore.Server.Connections;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 
-// The stand-alone gateway: the HTTP API over an Orleans client.
+// The stand-alone gateway: the HTTP API and the Redis protocol over Orleans clients.
 var command = new GatewayCommand();
 ParseResult arguments = command.ParseArguments(args);
 if (arguments.Action is not (null or ParseErrorAction))
@@ -37,7 +37,7 @@ try
     await StartAsync(app, settings);
     log.PrintBanner(Banner(app, settings, warning));
     await RunUntilStoppedAsync(app);
-    return 0;
+    return Environment.ExitCode;
 }
 catch (ConfigurationException exception)
 {
@@ -85,7 +85,7 @@ static string Banner(WebApplication app, GatewaySettings settings, string? warni
 // Waits until the gateway stops, and meanwhile reports the gateway's state to systemd.
 static async Task RunUntilStoppedAsync(WebApplication app)
 {
-    var cluster = app.Services.GetRequiredService<ClusterDiststore>();
+    var cluster = app.Services.GetRequiredService<OperatorCalls>();
     Task report = ServiceReport.RunAsync(
         () => ServiceState.Of(cluster.NotReadyReason, cluster.Availability.Reason),
         CheckThreadPoolAsync,

@@ -1,22 +1,44 @@
+using Diststore.Contracts;
+using Diststore.Core.Gateways;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Gateway.Settings;
+using Diststore.Server.Hosting;
 
 namespace Diststore.Gateway;
 
-/// <summary>
-/// Reports this gateway's statistics to the nodes, round-robin. Every node can then show these statistics.
-/// </summary>
+/// <summary>Reports this gateway's state and statistics to nodes. Every node can then show them. Thread-safe.</summary>
 internal sealed partial class StatsReporter(
     IRequestStats stats,
-    NodePool nodes,
+    NodePool<INodeGrain> nodes,
+    GatewaySettings settings,
     TimeProvider time,
     ILogger<StatsReporter> logger
 )
 {
+    // If a machine fails with the gateway and one of these nodes, the other node still notices the gateway's silence.
+    private const int Receivers = 2;
+
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
     // Identifies this start of the gateway in its reports.
     private readonly Guid _incarnationId = Guid.NewGuid();
+    private long _number;
+    private volatile bool _isLeaving;
+
+    public GatewayStatus Status =>
+        new(
+            settings.Node.Name,
+            settings.Url,
+            ProductVersion.Text,
+            [.. AnsweringLinks.Select(static link => link.Name).Distinct().Order(StringComparer.Ordinal)],
+            settings.HasTokens,
+            [.. settings.CurrentWarnings]
+        );
+
+    private IEnumerable<NodeLink<INodeGrain>> AnsweringLinks =>
+        nodes.Links.Where(static link => link.State < LinkState.Silent);
 
     /// <summary>Reports until <paramref name="stopping"/> is cancelled.</summary>
     /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
@@ -24,26 +46,34 @@ internal sealed partial class StatsReporter(
     {
         while (true)
         {
-            if (nodes.Next() is { } node)
-            {
-                await ReportAsync(node, stopping);
-            }
-
             await Task.Delay(Period, time, stopping);
+            await ReportAsync();
         }
     }
 
-    // A failed report is not repeated, because the next one replaces it.
-    private async Task ReportAsync(ClusterNode node, CancellationToken stopping)
+    /// <summary>Reports that the gateway stops in an orderly way, so that it does not count as lost.</summary>
+    public Task ReportLeavingAsync()
     {
-        try
+        _isLeaving = true;
+        return ReportAsync();
+    }
+
+    // A gateway that refuses its clients still reports, because operators must learn why. A failed report is not
+    // repeated, because the next one replaces it.
+    private Task ReportAsync()
+    {
+        long number = Interlocked.Increment(ref _number);
+        var report = new GatewayReport(_incarnationId, stats.Read(withKeys: true), Status, number, _isLeaving);
+        var links = AnsweringLinks.OrderBy(static link => link.State == LinkState.NotReady);
+        return Task.WhenAll(links.Take(_isLeaving ? int.MaxValue : Receivers).Select(SendAsync));
+
+        async Task SendAsync(NodeLink<INodeGrain> link)
         {
-            ProcessStats report = stats.Read(withKeys: true); // the keys are the hot keys
-            await node.Grain.ReportStatsAsync(_incarnationId, report).WaitAsync(ReplyTimeout, time, stopping);
-        }
-        catch (Exception exception) when (!stopping.IsCancellationRequested)
-        {
-            LogReportFailed(node.Name, exception.Message);
+            CallResult<bool> result = await link.CallAsync(node => node.ReportStatsAsync(report), ReplyTimeout);
+            if (!result.Reply)
+            {
+                LogReportFailed(link.Name, result.Error ?? "it has too many gateways");
+            }
         }
     }
 

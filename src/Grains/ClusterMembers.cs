@@ -1,5 +1,3 @@
-using Diststore.Contracts;
-
 namespace Diststore.Grains;
 
 /// <summary>
@@ -28,72 +26,5 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
 
             return current;
         }
-    }
-
-    /// <summary>
-    /// Returns the members for gateways, including those that are leaving. Nodes with the same membership version
-    /// return the same list.
-    /// </summary>
-    public MemberList List()
-    {
-        ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
-        IEnumerable<Member> members = snapshot
-            .Members.Values.Where(MemberSet.IsActiveOrLeaving)
-            .GroupBy(static silo => silo.Name)
-            .Select(ChooseMember);
-        return new MemberList(snapshot.Version.Value, [.. members]);
-    }
-
-    /// <summary>
-    /// Returns the members as soon as the membership version is above <paramref name="knownVersion"/>, or after the
-    /// timeout.
-    /// </summary>
-    public async Task<MemberList> WaitAsync(long knownVersion, TimeSpan timeout)
-    {
-        if (membership.CurrentSnapshot.Version.Value <= knownVersion && timeout > TimeSpan.Zero)
-        {
-            TimeSpan wait = timeout < INodeGrain.MaxMembersWait ? timeout : INodeGrain.MaxMembersWait;
-            using var deadline = new CancellationTokenSource(wait);
-            try
-            {
-                await foreach (
-                    ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(deadline.Token)
-                )
-                {
-                    if (snapshot.Version.Value > knownVersion)
-                    {
-                        break;
-                    }
-                }
-            }
-            catch (OperationCanceledException) when (deadline.IsCancellationRequested)
-            {
-                // No change within the timeout.
-            }
-        }
-
-        return List();
-    }
-
-    // Chooses one of the silos that have the same name: an active one if possible. Among equals,
-    // MemberSet.HasPrecedenceOver decides.
-    private static Member ChooseMember(IEnumerable<ClusterMember> silos)
-    {
-        ClusterMember chosen = silos
-            .OrderByDescending(static silo => silo.Status == SiloStatus.Active)
-            .ThenBy(static silo => silo.SiloAddress, Comparer<SiloAddress>.Create(CompareByPrecedence))
-            .First();
-        bool isLeaving = chosen.Status != SiloStatus.Active;
-        return new Member(chosen.Name, chosen.SiloAddress.ToParsableString(), isLeaving);
-    }
-
-    private static int CompareByPrecedence(SiloAddress one, SiloAddress other)
-    {
-        if (one.Equals(other))
-        {
-            return 0;
-        }
-
-        return MemberSet.HasPrecedenceOver(one, other) ? -1 : 1;
     }
 }

@@ -36,9 +36,29 @@ internal sealed partial class ClusterMonitor(
     public async Task<ClusterStats> GetStatsAsync()
     {
         NodeReply[] nodes = await AskNodesAsync(withHotKeys: false);
-        IEnumerable<MemberStats> gateways = GatewaysOf(nodes)
-            .Select(static gateway => new MemberStats(gateway, IsGateway: true, IsReachable: true));
-        return new ClusterStats(self.Name, [.. nodes.Select(ToMemberStats), .. gateways]);
+        GatewayReport[] reports = [.. GatewaysOf(nodes)];
+        var gateways = reports.Select(static report => new MemberStats(
+            report.Stats,
+            IsGateway: true,
+            IsReachable: true
+        ));
+        GatewayStatus[] statuses =
+        [
+            .. reports.OrderBy(static report => report.Age).Select(static report => report.Status),
+        ];
+        return new ClusterStats(self.Name, [.. nodes.Select(ToMemberStats), .. gateways], statuses);
+    }
+
+    /// <summary>Returns the gateways of which some node has a recent report; null if a node does not answer.</summary>
+    public async Task<Guid[]?> FindReportingGatewaysAsync()
+    {
+        NodeReply[] nodes = await AskNodesAsync(withHotKeys: false);
+        if (nodes.Any(static node => node.Stats is null))
+        {
+            return null;
+        }
+
+        return [.. nodes.SelectMany(static node => node.Stats!.Gateways).Select(static report => report.Id)];
     }
 
     /// <inheritdoc/>
@@ -46,7 +66,11 @@ internal sealed partial class ClusterMonitor(
     {
         NodeReply[] nodes = await AskNodesAsync(withHotKeys: true);
         NodeReply[] reachable = [.. nodes.Where(static node => node.Stats is not null)];
-        ProcessStats[] processes = [.. reachable.Select(static node => node.Stats!.Stats), .. GatewaysOf(nodes)];
+        ProcessStats[] processes =
+        [
+            .. reachable.Select(static node => node.Stats!.Stats),
+            .. GatewaysOf(nodes).Select(static report => report.Stats),
+        ];
         KeyStats[] ranking = HotKeyRanking.Merge(processes);
 
         string[] keys = [.. ranking.Select(static key => key.Key)];
@@ -85,7 +109,7 @@ internal sealed partial class ClusterMonitor(
     {
         PingReply state = await self.PingAsync(write: false);
         ProcessStats stats = requestStats.Read(withHotKeys) with { Name = self.Name };
-        GatewayReport[] reports = Gateways.DropOldAndGetRecent();
+        GatewayReport[] reports = Gateways.Recent;
         IEnumerable<GatewayReport> gateways = withHotKeys
             ? GatewayReports.LimitKeys(reports)
             : reports.Select(GatewayReports.WithoutKeys);
@@ -137,11 +161,12 @@ internal sealed partial class ClusterMonitor(
     }
 
     // A gateway may have reported to several nodes. Its newest report counts.
-    private static IEnumerable<ProcessStats> GatewaysOf(NodeReply[] nodes) =>
+    private static IEnumerable<GatewayReport> GatewaysOf(NodeReply[] nodes) =>
         nodes
             .SelectMany(static node => node.Stats?.Gateways ?? [])
             .GroupBy(static report => report.Id)
-            .Select(static reports => reports.MinBy(static report => report.Age)!.Stats);
+            .Select(static reports => reports.MaxBy(static report => (report.Number, report.Stats.Keys.Length))!)
+            .Where(static report => !report.IsLeaving);
 
     // Stats is null if the node did not answer.
     private sealed record NodeReply(string Name, NodeStats? Stats);

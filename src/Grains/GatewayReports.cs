@@ -11,24 +11,45 @@ internal sealed class GatewayReports(TimeProvider time)
     public const int MaxGateways = 256;
 
     /// <summary>
-    /// The time after which a report is dropped, so that its gateway is no longer shown. A gateway reports every two
+    /// The time after which a report expires, so that its gateway is no longer shown. A gateway reports every two
     /// seconds, which is five times within this time.
     /// </summary>
     public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
 
     // Limits the total length of the hot keys in all reports that this node passes on in one reply. The limit allows
-    // four reports of the maximum size. A gateway reports to changing nodes, so another node may pass on the hot keys
+    // four reports of the maximum size. A gateway reports to two nodes, so another node may pass on the hot keys
     // that this node leaves out.
     private const int MaxKeyCharacters = 4 * ProcessStats.MaxKeyCharacters;
 
     private readonly ConcurrentDictionary<Guid, StoredReport> _reports = new();
 
-    /// <summary>Stores a report, which replaces the gateway's earlier one.</summary>
-    public void Add(Guid id, ProcessStats stats)
+    /// <summary>The reports that have arrived within <see cref="Retention"/>.</summary>
+    public GatewayReport[] Recent => [.. All.Where(static report => report.Age <= Retention)];
+
+    /// <summary>The older reports. They stay until <see cref="Remove"/>.</summary>
+    public GatewayReport[] Expired => [.. All.Where(static report => report.Age > Retention)];
+
+    private IEnumerable<GatewayReport> All =>
+        _reports.Values.Select(stored => stored.Report with { Age = time.GetElapsedTime(stored.ReceivedAt) });
+
+    /// <summary>Stores a report in place of the gateway's earlier one. Returns false if there is no room.</summary>
+    public bool TryAdd(GatewayReport report)
     {
-        if (_reports.ContainsKey(id) || DropOldAndGetRecent().Length < MaxGateways)
+        if (_reports.Count >= MaxGateways && !_reports.ContainsKey(report.Id))
         {
-            _reports[id] = new StoredReport(stats, time.GetTimestamp());
+            return false;
+        }
+
+        _reports[report.Id] = new StoredReport(report, time.GetTimestamp());
+        return true;
+    }
+
+    /// <summary>Removes a report, unless a newer one has replaced it.</summary>
+    public void Remove(GatewayReport report)
+    {
+        if (_reports.TryGetValue(report.Id, out StoredReport stored) && stored.Report.Number == report.Number)
+        {
+            _reports.TryRemove(KeyValuePair.Create(report.Id, stored));
         }
     }
 
@@ -52,22 +73,5 @@ internal sealed class GatewayReports(TimeProvider time)
             Stats = report.Stats with { Keys = [] },
         };
 
-    /// <summary>Returns the reports that are recent enough, and drops the others.</summary>
-    public GatewayReport[] DropOldAndGetRecent()
-    {
-        foreach ((Guid id, StoredReport report) in _reports)
-        {
-            if (time.GetElapsedTime(report.ReceivedAt) > Retention)
-            {
-                _reports.TryRemove(KeyValuePair.Create(id, report));
-            }
-        }
-
-        return [.. _reports.Select(pair => ToReport(pair.Key, pair.Value))];
-    }
-
-    private GatewayReport ToReport(Guid id, StoredReport stored) =>
-        new(id, stored.Stats, time.GetElapsedTime(stored.ReceivedAt));
-
-    private readonly record struct StoredReport(ProcessStats Stats, long ReceivedAt);
+    private readonly record struct StoredReport(GatewayReport Report, long ReceivedAt);
 }

@@ -17,6 +17,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     private const int MaxContentTypeLength = 255;
     private const int FingerprintBytes = 32; // a SHA-256
     private const int MaxGatewayNameLength = 255;
+    private const int MaxStatusCharacters = 16 * 1024;
 
     // A request can need this many times the limit for its arguments, besides its longest value. A key counts as an
     // argument and as a string.
@@ -54,6 +55,18 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         if (messages.Any(static message => message?.Channel is null))
         {
             throw new ArgumentException("a message has no channel");
+        }
+    }
+
+    /// <summary>Checks the state that a gateway reports.</summary>
+    /// <exception cref="ArgumentException">A text is missing, or the report is too large.</exception>
+    public static void Check(GatewayStatus status)
+    {
+        string?[] texts = [status.Name, status.Url, status.Version, .. status.Nodes, .. status.Warnings];
+        bool isTooLarge = texts.Sum(static text => 1 + text?.Length) > MaxStatusCharacters;
+        if (texts.Contains(null) || isTooLarge || status.Name.Length > MaxGatewayNameLength)
+        {
+            throw new ArgumentException("the state of the gateway is incomplete or too large");
         }
     }
 

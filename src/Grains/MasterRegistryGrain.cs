@@ -26,7 +26,7 @@ internal sealed partial class MasterRegistryGrain(
     TimeProvider time,
     EventRecorder events,
     ILogger<MasterRegistry> logger
-) : Grain, IMasterRegistryGrain, IMembersGrain
+) : Grain, IMasterRegistryGrain
 {
     private const string TypeName = "masterregistry";
 
@@ -95,15 +95,6 @@ internal sealed partial class MasterRegistryGrain(
 
     public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) =>
         _registry.StartMaintenanceAsync(node, time);
-
-    public Task<MemberList> GetMembersAsync() =>
-        Task.FromResult(
-            members.List() with
-            {
-                Availability = node.Availability,
-                NodesWithTokens = node.FindNodesWithTokens(),
-            }
-        );
 
     // Moves the registry if it has chosen another node as its host. The grain must migrate. If it only deactivated, the
     // next call would activate it here again, because other nodes have cached this address.

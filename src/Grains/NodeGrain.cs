@@ -25,7 +25,6 @@ namespace Diststore.Grains;
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
     Node node,
-    ClusterMembers members,
     GatewayRequests gatewayRequests,
     ClusterMonitor monitor,
     IClusterStats stats,
@@ -136,11 +135,11 @@ internal sealed class NodeGrain(
 
     public Task<HotKeys> GetHotKeysAsync() => stats.GetHotKeysAsync();
 
-    public Task ReportStatsAsync(Guid gateway, ProcessStats report)
+    public Task<bool> ReportStatsAsync(GatewayReport report)
     {
-        GatewayRequests.Check(report);
-        monitor.Gateways.Add(gateway, report);
-        return Task.CompletedTask;
+        GatewayRequests.Check(report.Stats);
+        GatewayRequests.Check(report.Status);
+        return Task.FromResult(monitor.Gateways.TryAdd(report));
     }
 
     // The statistics are collected on the thread pool. On the grain's scheduler they would delay replication calls.
@@ -174,12 +173,6 @@ internal sealed class NodeGrain(
     }
 
     public Task<EventPage> ReadEventsAsync(Guid log, long after) => Task.FromResult(eventLog.Read(log, after));
-
-    public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout)
-    {
-        MemberList list = await members.WaitAsync(knownVersion: known, timeout);
-        return list with { Availability = node.Availability, NodesWithTokens = node.FindNodesWithTokens() };
-    }
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
         node.WriteOnPrimaryAsync(request, cancellationToken);

@@ -22,7 +22,7 @@ internal sealed class NodePlacement : PlacementStrategy
 /// <summary>
 /// Finds a grain's silo by the node name in the grain's key. Fails with <see cref="NodeNotFoundException"/> for an
 /// unknown name. Orleans passes this exception to the caller at once. With an exception type of Orleans, Orleans would
-/// first retry for a while.
+/// first retry for a while. <see cref="MembersGrain"/> names no node, and runs in the silo that has got the call.
 /// </summary>
 internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacementDirector
 {
@@ -32,6 +32,11 @@ internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacement
         IPlacementContext context
     )
     {
+        if (target.GrainIdentity.Type == MembersGrain.Type)
+        {
+            return Task.FromResult(context.LocalSilo);
+        }
+
         string key = target.GrainIdentity.Key.ToString()!;
         string name = target.GrainIdentity.Type == RelayGrain.Type ? RelayGrain.RelayOf(key) : key;
         return members.Current.FindSilo(name) is { } silo

@@ -154,6 +154,6 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         // And a gateway can do its work.
         Assert.Equal([1], (await node.GetAsync("key", default)).Entry!.Value);
         Assert.Equal(name, (await node.GetKeysAsync(null)).Node);
-        Assert.Equal(2, (await nodes.Client.GetGrain<IMembersGrain>(0).GetMembersAsync()).Members.Length);
+        Assert.Equal(2, (await nodes.Client.GetGrain<IMembersGrain>(0).PollAsync(-1)).Members.Length);
     }
 }

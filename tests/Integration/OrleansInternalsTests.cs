@@ -30,7 +30,7 @@ public sealed class OrleansInternalsTests(ITestOutputHelper output)
         await using TestNodes nodes = await TestNodes.StartAsync(output, 1, configure: silo =>
             silo.AddIncomingGrainCallFilter(context =>
             {
-                if (context.MethodName == nameof(IMembersGrain.GetMembersAsync))
+                if (context.MethodName == nameof(IMembersGrain.PollAsync))
                 {
                     callers.Enqueue(context.SourceId!.Value);
                 }
@@ -40,8 +40,8 @@ public sealed class OrleansInternalsTests(ITestOutputHelper output)
         );
         IGrainFactory hosted = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
 
-        await hosted.GetGrain<IMembersGrain>(0).GetMembersAsync();
-        await nodes.Client.GetGrain<IMembersGrain>(0).GetMembersAsync();
+        await hosted.GetGrain<IMembersGrain>(0).PollAsync(-1);
+        await nodes.Client.GetGrain<IMembersGrain>(0).PollAsync(-1);
 
         Assert.All(callers, static caller => Assert.True(caller.IsClient()));
         Assert.Equal(

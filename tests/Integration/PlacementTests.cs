@@ -36,8 +36,8 @@ public sealed class PlacementTests(ITestOutputHelper output)
         IGrainContext kept = Activation(nodes, names[0]);
         await nodes.KillAsync(names[2]);
         await Eventually.TrueAsync("the dead node is no member", async () =>
-            !(await nodes.Client.GetGrain<INodeGrain>(names[0]).WaitForMembersAsync(0, TimeSpan.Zero)).Members.Any(
-                member => member.Name == names[2]
+            !(await nodes.Client.GetGrain<IMembersGrain>(0).PollAsync(-1)).Members.Any(member =>
+                member.Name == names[2]
             )
         );
         Assert.Same(kept, Activation(nodes, names[0]));

@@ -89,6 +89,34 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Skewed_reads_spread_the_hot_keys_to_the_cache_node()
+    {
+        const int Keys = 40;
+        for (int rank = 0; rank < Keys; rank++)
+        {
+            await PostAsync($"key-{rank}", "value");
+        }
+
+        string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
+        var random = new Random(1);
+
+        // The first three keys get half of the reads, and the last one gets none.
+        await Eventually.TrueAsync("the cache node has the hot keys", async () =>
+        {
+            int[] ranks =
+            [
+                .. Enumerable.Range(0, 100).Select(_ => (int)((Keys - 1) * Math.Pow(random.NextDouble(), 4))),
+            ];
+            await Task.WhenAll(ranks.Select(rank => _gateway.GetAsync($"/v1/kv/key-{rank}")));
+            return await HoldsAsync(0) && await HoldsAsync(1) && await HoldsAsync(2);
+        });
+        Assert.False(await HoldsAsync(Keys - 1));
+
+        async Task<bool> HoldsAsync(int rank) =>
+            (await _gateway.GetAsync($"/getlocal/key-{rank}?node={third}")).Status == 200;
+    }
+
+    [Fact]
     public async Task A_list_has_the_keys_of_one_node()
     {
         await PostLocalAsync("node-1", "b", "2");

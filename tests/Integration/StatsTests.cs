@@ -112,7 +112,13 @@ public sealed class StatsTests(ITestOutputHelper output)
         KeyStats[] tooMany = [.. Enumerable.Repeat(new KeyStats("a", 1), ProcessStats.MaxKeys + 1)];
         ProcessStats tooLarge = ProcessStats.None("web") with { Keys = tooMany };
         await Assert.ThrowsAnyAsync<ArgumentException>(() =>
-            nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportStatsAsync(gateway, tooLarge)
+            nodes
+                .Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name)
+                .ReportStatsAsync(new(gateway, tooLarge, Web, Number: 1))
+        );
+        var wordy = new GatewayReport(gateway, ProcessStats.None("web"), Web with { Warnings = [new('w', 20_000)] }, 1);
+        await Assert.ThrowsAnyAsync<ArgumentException>(() =>
+            nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportStatsAsync(wordy)
         );
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
             nodes.Client.GetGrain<IStatsGrain>(nodes.Nodes[0].Name).ReadStatsAsync(withKeys: false)
@@ -122,14 +128,21 @@ public sealed class StatsTests(ITestOutputHelper output)
             nodes
                 .Client.GetGrain<INodeGrain>(node.Name)
                 .ReportStatsAsync(
-                    gateway,
-                    ProcessStats.None("web") with
-                    {
-                        Rates = new RequestCounts(reads, 0, 0, 0, 0),
-                        Keys = [new KeyStats("a", reads)],
-                    }
+                    new GatewayReport(
+                        gateway,
+                        ProcessStats.None("web") with
+                        {
+                            Rates = new RequestCounts(reads, 0, 0, 0, 0),
+                            Keys = [new KeyStats("a", reads)],
+                        },
+                        Web,
+                        Number: reads
+                    )
                 );
     }
+
+    private static GatewayStatus Web =>
+        new("web", "http://web:8080", "1", Nodes: [], RequiresToken: true, Warnings: []);
 
     private static string Key(int rank) => $"key-{rank:000}";
 }

@@ -1,4 +1,6 @@
 using System.Net;
+using Diststore.Contracts;
+using Diststore.Core.Gateways;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;
@@ -33,7 +35,7 @@ internal sealed class TestGateway : IAsyncDisposable
 
     public int RedisPort { get; }
 
-    /// <summary>Starts a gateway, and waits until it knows all nodes.</summary>
+    /// <summary>Starts a gateway, and waits until it is connected to all nodes.</summary>
     public static async Task<TestGateway> StartAsync(TestNodes nodes)
     {
         int[] ports = Ports.Free(2, [IPAddress.Loopback]);
@@ -50,11 +52,10 @@ internal sealed class TestGateway : IAsyncDisposable
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
         gateway._app.Services.GetRequiredService<ILoggerFactory>().AddXUnit(nodes.Output);
         await gateway._app.StartAsync();
-        foreach (string node in nodes.Silos.Select(silo => silo.Name))
-        {
-            await Eventually.TrueAsync(async () => (await gateway.GetAsync($"/list?node={node}")).Status == 200);
-        }
-
+        var pool = gateway._app.Services.GetRequiredService<NodePool<INodeGrain>>();
+        await Eventually.TrueAsync(() =>
+            pool.Links.Count(link => link.State == LinkState.Healthy) == nodes.Silos.Count
+        );
         return gateway;
     }
 

@@ -50,6 +50,7 @@ public sealed partial class LayerTests
         ["Storage", "Caching", "Registry", "Paxos"],
         ["Replication"],
         ["Nodes"],
+        ["Gateways"],
     ];
 
     private static readonly string[][] ServerLayers =

@@ -98,7 +98,7 @@ internal static class Mutation
             rollsBackDisk ? SimFaults.RollbackDuration : faults,
             bankClients: name is "SplitTransaction" or "SnapshotKeyByKey" ? SimCluster.BankClientCount : 0,
             localClients: name == "AcknowledgeLocalAtOnce" ? SimCluster.LocalClientCount : 0,
-            gatewayClients: 0
+            gatewayClients: name == "GatewayRepeatsWithoutKey" ? 4 : 0
         );
     }
 }

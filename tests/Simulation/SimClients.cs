@@ -188,7 +188,14 @@ internal sealed class SimClients(
         }
 
         var write = new Write(key, BitConverter.GetBytes(value), TimeToLive: timeToLive);
-        await WriteAsync(() => gateway.WriteAsync(write), write, OperationKind.Put, value, 0, clock);
+        await WriteAsync(
+            () => gateway.WriteAsync(write, hasKey: value % 2 == 0),
+            write,
+            OperationKind.Put,
+            value,
+            0,
+            clock
+        );
     }
 
     private Task<LogPosition?> DeleteAsync(SimNode node, string key, TimeProvider clock) =>

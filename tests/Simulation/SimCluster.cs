@@ -77,7 +77,6 @@ internal sealed partial class SimCluster
                     MaxDrift = options.MaxDrift,
                 }),
         ];
-        _network.Members = [.. Nodes.Select(static node => node.Name)];
         Clients = new SimClients(_pump, Nodes, _applied, _history, _viewLog);
         LocalClients = new SimLocalClients(_pump, Nodes);
         Bank = new SimBank(_pump, Nodes, _history);
@@ -120,7 +119,7 @@ internal sealed partial class SimCluster
                 );
         }
 
-        Gateway = new SimGateway(_pump, "gateway", options.Nodes + RegistryNames.Length, _network);
+        Gateway = new SimGateway(_pump, "gateway", options.Nodes + RegistryNames.Length, _network, Nodes, logs);
         _network.Add(Gateway);
         _faults = new SimFaults(_pump, _network, Storage, this, options);
     }
@@ -393,16 +392,12 @@ internal sealed partial class SimCluster
         if (!isMember)
         {
             node.MemberSince = long.MaxValue;
+            _network.Membership.Remove(node.Name);
         }
         else if (node.MemberSince == long.MaxValue)
         {
             node.MemberSince = _pump.Now;
         }
-
-        _network.Members =
-        [
-            .. Nodes.Where(n => n == node ? isMember : _network.Members.Contains(n.Name)).Select(static n => n.Name),
-        ];
     }
 
     private IEnumerable<MasterId> SurvivorsOf(MasterView view) =>

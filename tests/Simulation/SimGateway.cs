@@ -1,33 +1,71 @@
 using Diststore.Core.Caching;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Stores;
-using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Nodes.Reads;
+using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation;
 
-/// <summary>A gateway with a local cache. It has no store, takes no role and sends no datagrams.</summary>
-internal sealed class SimGateway : SimHost
+/// <summary>A gateway with the real pool, router and local cache.</summary>
+internal sealed class SimGateway(
+    Pump pump,
+    string name,
+    int number,
+    SimNetwork network,
+    IReadOnlyList<SimNode> nodes,
+    ILoggerFactory logs
+) : SimHost(pump, name, number), IGatewayTransport<SimNodeConnection>
 {
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(1.5);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly SimNetwork _network;
     private SimClock _clock = null!;
+    private Router<SimNodeConnection> _router = null!;
+    private RecentPosition _position = null!;
+    private CachedReads _reads = null!;
     private LocalCache? _cache;
-    private CachedReads? _reads;
-    private string? _source;
 
-    public SimGateway(Pump pump, string name, int number, SimNetwork network)
-        : base(pump, name, number)
-    {
-        _network = network;
-    }
+    public NodePool<SimNodeConnection> Pool { get; private set; } = null!;
 
     /// <summary>Reads that were served from the cache.</summary>
     public int Hits { get; private set; }
+
+    /// <summary>The connections that were ever opened.</summary>
+    public int Connections { get; private set; }
+
+    /// <summary>The endpoints of <c>Cluster:Join</c>.</summary>
+    public string[] Join { get; set; } = [.. nodes.Take(3).Select(static node => node.Endpoint)];
+
+    /// <summary>Returns the node at an endpoint. A test of NAT replaces it.</summary>
+    public Func<string, SimNode?> FindNode { get; set; } =
+        endpoint => nodes.FirstOrDefault(node => node.Endpoint == endpoint);
+
+    public string JoinDescription => string.Join(',', Join);
+
+    /// <summary>Starts the process.</summary>
+    public void Start()
+    {
+        _clock = SimClock.Drifting(Pump, Scheduler);
+        Pool = new(
+            this,
+            findRefusal: static _ => null,
+            _clock,
+            new Random(Pump.Random.Next()),
+            logs.CreateLogger(Name)
+        );
+        _router = new(Pool, _clock, logs.CreateLogger<Router<SimNodeConnection>>());
+        _position = new RecentPosition(_clock);
+        _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
+        _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, static _ =>
+            throw new NotSupportedException()
+        );
+        var poller = new GatewayInvalidationPoller(_cache, SimCluster.MaxStaleness, _clock, PollAsync);
+        Service = this;
+        Scheduler.Post(() => Pool.RunAsync(CancellationToken.None));
+        Scheduler.Post(() => poller.RunAsync(CancellationToken.None));
+    }
 
     /// <summary>Kills the process and starts a new one with an empty cache.</summary>
     public void Restart()
@@ -49,44 +87,44 @@ internal sealed class SimGateway : SimHost
     public Task<ReadResult> GetAsync(string key, ReadOptions options) =>
         RunOnSchedulerAsync(async () =>
         {
-            ReadResult read = await _reads!.GetAsync(key, options);
+            ReadResult read = await _reads.GetAsync(key, options);
             Hits += read is { Outcome: ReadOutcome.Found, Node: var node } && node == Name ? 1 : 0;
             return read;
         });
 
-    /// <summary>Writes through a random node and caches the result.</summary>
-    public Task<WriteResult> WriteAsync(Write write) =>
+    /// <summary>Writes with or without an idempotency key, as the HTTP API does, and caches the result.</summary>
+    public Task<WriteResult> WriteAsync(Write write, bool hasKey) =>
         RunOnSchedulerAsync(async () =>
         {
-            long sent = _clock.GetTimestamp();
-            WriteResult result = await CallAnyNodeAsync(
-                node => node.WriteAsync(write).AsTask(),
-                new WriteResult(WriteOutcome.Unknown, default, Name)
-            );
-            _cache!.OnWritten(Transaction.Of(write), result, _clock.GetElapsedTime(sent));
+            PrimaryRequest request = Transaction.Of(write) with { IdempotencyToken = hasKey ? NewToken() : null };
+            WriteResult result = await SendAsync(request);
+            while (result.Outcome == WriteOutcome.PositionExpired)
+            {
+                result = await SendAsync(request.WithPosition(result.Committed));
+            }
+
             return result;
         });
 
-    /// <summary>Starts the process, which polls a node for invalidations.</summary>
-    public void Start()
+    public Task<string[]> ResolveJoinAsync() => Task.FromResult(Join);
+
+    public async Task<INodeConnection<SimNodeConnection>> ConnectAsync(
+        string endpoint,
+        Action<Exception> onRetry,
+        CancellationToken cancellationToken
+    )
     {
-        _clock = SimClock.Drifting(Pump, Scheduler);
-        _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
-        _reads = new CachedReads(
-            _cache,
-            Name,
-            SimCluster.MaxStaleness,
-            _clock,
-            async (key, options) =>
-                await CallAnyNodeAsync(
-                    node => node.GetAsync(key, options).AsTask(),
-                    new ReadResult(ReadOutcome.Unavailable, null, Name)
-                ),
-            static _ => throw new NotSupportedException()
-        );
-        var poller = new GatewayInvalidationPoller(_cache, SimCluster.MaxStaleness, _clock, PollAsync);
-        Service = this;
-        Scheduler.Post(() => poller.RunAsync(CancellationToken.None));
+        if (FindNode(endpoint) is not { IsUp: true } node)
+        {
+            throw new IOException("connection refused");
+        }
+
+        var connection = new SimNodeConnection(network, this, node);
+        await connection
+            .CallAsync(static _ => ValueTask.FromResult(true))
+            .WaitAsync(ConnectTimeout, _clock, cancellationToken);
+        Connections++;
+        return connection;
     }
 
     // If the process is killed, the returned task never completes.
@@ -97,56 +135,36 @@ internal sealed class SimGateway : SimHost
         return completion.Task;
     }
 
-    // A node throws <see cref="StoreFailedException"/> if its disk fails. A real gateway treats every exception of a
-    // call as a missing reply.
-    private static bool IsCallFailure(Exception e) =>
-        e is TimeoutException or OperationCanceledException or StoreFailedException;
-
-    private async Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
+    private IdempotencyToken NewToken()
     {
-        if (_network.Members.Count == 0)
-        {
-            return null;
-        }
-
-        _source ??= Pump.Pick([.. _network.Members]);
-        try
-        {
-            Task<GatewayInvalidationReply?> call = _network.CallAsync<Node, GatewayInvalidationReply?>(
-                this,
-                _source,
-                node => node.GetInvalidationsAsync(request).AsTask()
-            );
-            if (await call.WaitAsync(timeout, _clock) is { } reply)
-            {
-                return reply;
-            }
-        }
-        catch (Exception e) when (IsCallFailure(e))
-        {
-            // The next poll uses another node.
-        }
-
-        _source = null;
-        return null;
+        byte[] hash = new byte[32];
+        Pump.Random.NextBytes(hash);
+        return new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, Position: _position.Value);
     }
 
-    private async Task<T> CallAnyNodeAsync<T>(Func<Node, Task<T>> call, T fallback)
+    private async Task<WriteResult> SendAsync(PrimaryRequest request)
     {
-        if (_network.Members.Count == 0)
-        {
-            return fallback;
-        }
-
-        try
-        {
-            return await _network
-                .CallAsync(this, Pump.Pick([.. _network.Members]), call)
-                .WaitAsync(CallTimeout, _clock);
-        }
-        catch (Exception e) when (IsCallFailure(e))
-        {
-            return fallback;
-        }
+        long sent = _clock.GetTimestamp();
+        WriteResult result = await _router.WriteAsync(request, static (connection, attempt) =>
+            connection.CallAsync(node => node.WriteAsync(attempt))
+        );
+        _position.Update(result);
+        _cache!.OnWritten(request, result, _clock.GetElapsedTime(sent));
+        return result;
     }
+
+    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)
+    {
+        var call = await _router.ReadAsync(Destination.AnyNode, connection =>
+            connection.CallAsync(node => node.GetAsync(key, options))
+        );
+        return call.HasReply ? call.Reply : new ReadResult(ReadOutcome.Unavailable, null, Name);
+    }
+
+    private Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout) =>
+        _router.PollInvalidationsAsync(
+            request,
+            connection => connection.CallAsync(node => node.GetInvalidationsAsync(request)),
+            timeout
+        );
 }

@@ -28,6 +28,12 @@ internal sealed class SimNode(
 
     public Node? Node => Service as Node;
 
+    /// <summary>The endpoint for gateways. The next process tells it to the membership.</summary>
+    public string Endpoint { get; set; } = name;
+
+    /// <summary>Raised when the process ends.</summary>
+    public event Action? Killed;
+
     public bool IsUp => Service is not null;
 
     /// <summary>The clock of the current process.</summary>
@@ -109,6 +115,7 @@ internal sealed class SimNode(
         );
         node.Failed += e => Failed?.Invoke(this, e);
         Service = node;
+        network.Membership.Join(Name, Endpoint);
         viewLog.Add(node.Id, _clock);
         Scheduler.Post(() => JoinAsync(node));
     }
@@ -143,6 +150,7 @@ internal sealed class SimNode(
     {
         Scheduler.Kill();
         Service = null;
+        Killed?.Invoke();
     }
 
     /// <summary>Loses the disk. The next process starts with an empty store.</summary>

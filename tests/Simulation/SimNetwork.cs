@@ -31,8 +31,7 @@ internal sealed class SimNetwork(Pump pump)
     /// <summary>The range of that additional delay, in milliseconds.</summary>
     public (int Min, int Max) SlowdownMilliseconds { get; set; } = (150, 300);
 
-    /// <summary>The names of all nodes in the membership.</summary>
-    public IReadOnlyList<string> Members { get; set; } = [];
+    public SimMembership Membership { get; } = new(pump);
 
     /// <summary>The writes whose reply has reached a relay.</summary>
     public int RelayedWrites { get; set; }

@@ -9,17 +9,17 @@ namespace Diststore.Simulation;
 /// <summary>Connects one host to the others through the simulated network.</summary>
 internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyList<string> registries) : ITransport
 {
-    public IReadOnlyList<string> Members => network.Members;
+    public IReadOnlyList<string> Members => network.Membership.KnownTo(self.Name).Names;
 
     public IRegistry Registry => new SimRegistryProxy(network, self, self.Pump.Pick(registries));
 
     public IPeer Peer(string node) =>
-        network.Members.Contains(node)
+        Members.Contains(node)
             ? new SimPeer(network, self, node)
             : throw new NodeNotFoundException($"no live node is named {node}");
 
     public IPeer PeerThrough(string relay, string node) =>
-        network.Members.Contains(relay)
+        Members.Contains(relay)
             ? new SimPeer(network, self, node, relay)
             : throw new NodeNotFoundException($"no live node is named {relay}");
 
@@ -29,7 +29,7 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
         byte[] bytes = datagram.ToArray();
-        foreach (string member in network.Members.Where(member => member != self.Name))
+        foreach (string member in Members.Where(member => member != self.Name))
         {
             network.Send(self.Name, member, bytes);
         }
@@ -195,7 +195,7 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     // Runs in the process of the relay.
     private async Task<T> PassOnAsync<T>(SimHost host, Func<IPeer, Task<T>> call)
     {
-        if (!network.Members.Contains(node))
+        if (!network.Membership.KnownTo(host.Name).Names.Contains(node))
         {
             throw new NodeNotFoundException($"no live node is named {node}");
         }

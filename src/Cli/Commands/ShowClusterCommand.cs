@@ -21,7 +21,7 @@ internal sealed class ShowClusterCommand : ClusterCommand
     public ShowClusterCommand(SharedOptions shared)
         : base(
             "cluster",
-            "Show the masters and all live nodes with their roles and replication lag.",
+            "Show all live nodes with their roles and replication lag, and the gateways.",
             shared,
             "diststore cluster",
             "diststore cluster --watch",

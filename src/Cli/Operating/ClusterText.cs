@@ -17,11 +17,16 @@ internal static class ClusterText
             var masters => $"{masters.Primary} is the primary and the only master",
         };
 
-    /// <summary>Returns a summary of the cluster, and a table of its nodes with aligned columns.</summary>
+    /// <summary>Returns a summary of the cluster, and an aligned table of its nodes and gateways.</summary>
     public static string Table(ClusterState state)
     {
         string[] columnTitles = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
-        string[][] rows = [columnTitles, .. NodeSummary.Of(state).Select(Cells)];
+        string[][] rows =
+        [
+            columnTitles,
+            .. NodeSummary.Of(state).Select(Cells),
+            .. state.Gateways.Select(static gateway => Cells(gateway, none: "-")),
+        ];
         int[] widths = [.. columnTitles.Select((_, column) => rows.Max(row => row[column].Length))];
         return string.Join('\n', SummaryLines(state).Concat(rows.Select(Align)));
 
@@ -30,7 +35,11 @@ internal static class ClusterText
     }
 
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
-    public static string Plain(ClusterState state) => string.Join('\n', NodeSummary.Of(state).Select(PlainLine));
+    public static string Plain(ClusterState state)
+    {
+        var gateways = state.Gateways.Select(static gateway => string.Join('\t', [.. Cells(gateway, none: ""), ""]));
+        return string.Join('\n', NodeSummary.Of(state).Select(PlainLine).Concat(gateways));
+    }
 
     /// <summary>Returns the state for JSON: the properties that the API sends, and some computed ones.</summary>
     public static ClusterOutput Output(ClusterState state)
@@ -39,6 +48,7 @@ internal static class ClusterText
         return new ClusterOutput(
             state.Masters,
             liveRows.Select(static row => OutputOf(row, row.Node!)),
+            state.Gateways,
             state.WritesRefused,
             state.WritesRefusedBecause,
             state.IsRegistryReachable,
@@ -98,6 +108,9 @@ internal static class ClusterText
             row.Node?.Url ?? "-",
         ];
     }
+
+    private static string[] Cells(GatewayState gateway, string none) =>
+        [gateway.Name, "gateway", "up", none, none, none, gateway.Version, gateway.Url];
 
     private static IEnumerable<string> SummaryLines(ClusterState state)
     {

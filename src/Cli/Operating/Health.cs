@@ -115,7 +115,9 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         [
             .. state
                 .Nodes.Where(static node => node.Version is not null)
-                .GroupBy(static node => node.Version, static node => node.Name)
+                .Select(static node => (node.Name, Version: node.Version!))
+                .Concat(state.Gateways.Select(static gateway => (Name: $"gateway {gateway.Name}", gateway.Version)))
+                .GroupBy(static process => process.Version, static process => process.Name)
                 .Select(static release => $"{release.Key} on {string.Join(" and ", release)}"),
         ];
         if (releases.Length > 1)

@@ -24,6 +24,13 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
     /// <summary>The reason why no failover is possible, as text, or null if a failover is possible.</summary>
     public string? NoFailoverBecause { get; init; }
 
+    /// <summary>The gateways that have reported to a node in the last ten seconds.</summary>
+    public IReadOnlyList<GatewayState> Gateways
+    {
+        get => field ?? [];
+        init;
+    }
+
     /// <summary>The problems that operators should act on, such as a certificate that expires soon.</summary>
     public IReadOnlyList<string> Warnings
     {
@@ -32,6 +39,13 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
         init;
     }
 }
+
+/// <summary>A gateway.</summary>
+/// <param name="Name">The name.</param>
+/// <param name="Url">The address of the gateway's HTTP API.</param>
+/// <param name="Version">The release of the gateway's software.</param>
+/// <param name="Nodes">The names of the nodes that the gateway is connected to, and that answer.</param>
+public sealed record GatewayState(string Name, string Url, string Version, IReadOnlyList<string> Nodes);
 
 /// <summary>The state of the masters.</summary>
 public sealed record MastersState

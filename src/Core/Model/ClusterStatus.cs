@@ -113,6 +113,37 @@ public sealed record VoterStatus(
 [GenerateSerializer, Immutable, Alias("diststore.downnode")]
 public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since);
 
+/// <summary>The state of a gateway, as it reports it.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Url">The URL of its HTTP API.</param>
+/// <param name="Version">The version of its software.</param>
+/// <param name="Nodes">The names of the nodes that it is connected to, and that answer.</param>
+/// <param name="RequiresToken">True if it requires an access token from clients.</param>
+/// <param name="Warnings">Its problems that operators should act on.</param>
+[GenerateSerializer, Immutable, Alias("diststore.gatewaystatus")]
+public sealed record GatewayStatus(
+    [property: Id(0)] string Name,
+    [property: Id(1)] string Url,
+    [property: Id(2)] string Version,
+    [property: Id(3)] string[] Nodes,
+    [property: Id(4)] bool RequiresToken,
+    [property: Id(5)] string[] Warnings
+)
+{
+    /// <summary>Returns its own warnings, and one if it is more open than the nodes. Each names the gateway.</summary>
+    public IEnumerable<string> FindWarnings(IEnumerable<NodeStatus> nodes)
+    {
+        List<string> warnings = [.. Warnings];
+        string[] withTokens = [.. nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
+        if (!RequiresToken && withTokens.Length > 0)
+        {
+            warnings.Add($"it requires no access token, but these nodes do: {string.Join(", ", withTokens)}");
+        }
+
+        return warnings.Select(warning => $"gateway {Name}: {warning}");
+    }
+}
+
 /// <summary>One voter's report on all voters.</summary>
 /// <param name="Number">
 /// The number of the set of voters, which rises with each change of the set. The report with the highest number is

@@ -12,6 +12,9 @@ public interface IDiststore
     /// <summary>True if this process cannot reach the primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
     bool HasLostPrimary { get; }
 
+    /// <inheritdoc cref="INodeAccess.NotReadyReason"/>
+    string? NotReadyReason { get; }
+
     /// <summary>
     /// Reads a key from this process if the local entry is fresh enough, otherwise from another node.
     /// </summary>

@@ -67,6 +67,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     private readonly NamedNodeRouter _namedNodeRouter; // thread-safe
     private readonly RoleChanges _roleChanges;
     private readonly StatusReporter _statusReporter;
+    private readonly AsyncCondition _viewEntered = new();
     private volatile string? _notReadyReason = "the node is starting";
     private bool _hasFailed;
 
@@ -228,13 +229,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private RoleResult StoppedRoleResult => new(RoleOutcome.Unavailable, Name, StoppedMessage);
 
-    /// <summary>Returns the names of this node and of the primary, if they require access tokens. Any thread.</summary>
-    public string[] FindNodesWithTokens()
-    {
-        string[] self = _context.Settings.RequiresToken ? [Name] : [];
-        return _observer.PrimaryReply is { RequiresToken: true } primary ? [.. self, primary.Id.Name] : self;
-    }
-
     /// <summary>
     /// Checks that this node's data belongs to the cluster that it joins. Waits while the registry cannot be read. Call
     /// it once, before <see cref="Start"/>.
@@ -283,6 +277,24 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
             Others: [.. others.Select(static reply => reply.RedisUrl).OfType<string>()]
         );
     }
+
+    /// <summary>
+    /// Returns this node's state for a gateway, as soon as the node knows an epoch above <paramref name="knownEpoch"/>,
+    /// or else after <see cref="MemberList.PollWait"/>. Without a view, the epoch is 0.
+    /// </summary>
+    public Task<ResponderState> WaitForViewAsync(long knownEpoch) =>
+        _context.OnSchedulerAsync(async () =>
+        {
+            if ((KnownView?.Epoch ?? 0) <= knownEpoch)
+            {
+                await _viewEntered.WaitAsync(MemberList.PollWait, _context.Time, CancellationToken.None);
+            }
+
+            string[] self = _context.Settings.RequiresToken ? [Name] : [];
+            string[] primary = _observer.PrimaryReply is { RequiresToken: true } reply ? [reply.Id.Name] : [];
+            bool hasStarted = _statusReporter.HasStarted;
+            return new ResponderState(Id, hasStarted, NotReadyReason, KnownView, Availability, [.. self, .. primary]);
+        });
 
     // Requests of users and gateways: keys.
 
@@ -719,6 +731,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     private void OnViewEntered()
     {
         _broker.OnViewEntered();
+        _viewEntered.NotifyAll();
         _poller.ResetFailingTime();
         PollSoon();
     }

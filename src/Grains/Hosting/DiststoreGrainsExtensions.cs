@@ -83,6 +83,7 @@ public static class DiststoreGrainsExtensions
         services.AddSingleton<IClusterEvents>(static provider => provider.GetRequiredService<ClusterEvents>());
         services.AddHostedService(static provider => provider.GetRequiredService<ClusterEvents>());
         services.AddHostedService<MembershipEvents>();
+        services.AddHostedService<GatewayEvents>();
     }
 
     /// <summary>

@@ -24,7 +24,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
     // the membership.
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
 
-    // Gateways also route calls for other nodes through this silo. A stopping silo waits this long, so that the
+    // A gateway may route a call for a named node through this silo. A stopping silo waits this long, so that the
     // responses to such calls still reach the gateways. Otherwise the outcome of a write would be unknown.
     // GatewayDrainTime is longer than the default of Masters:ReplyTimeout, because a write can wait that long for the
     // other master.

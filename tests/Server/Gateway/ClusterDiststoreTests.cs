@@ -1,8 +1,13 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
 using Diststore.Gateway;
+using Diststore.Gateway.Settings;
+using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Gateway;
 
@@ -13,24 +18,27 @@ public sealed class ClusterDiststoreTests
     private static readonly Write SomeWrite = new("key", [1]);
 
     [Fact]
-    public async Task A_write_in_flight_has_an_unknown_outcome_as_soon_as_its_node_is_declared_dead()
+    public async Task A_write_in_flight_has_an_unknown_outcome_as_soon_as_its_connection_drops()
     {
-        var nodes = new FakeNodes("a");
+        var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = default } }, "a", "b");
+        nodes.Report("a");
         Task<WriteResult> write = nodes.Store.WriteAsync(SomeWrite).AsTask();
-        Task<WriteResult> local = nodes.Store.PutLocalAsync("a", "key", [1], null).AsTask();
+        Task<WriteResult> local = nodes.Operators.PutLocalAsync("a", "key", [1], null).AsTask();
         Assert.Equal(["a.WriteAsync", "a.PutLocalAsync"], nodes.Calls);
         Assert.False(write.IsCompleted || local.IsCompleted);
 
-        nodes.Update(2, "b");
+        nodes.Report("b");
+        nodes.Drop("a");
         Assert.Equal(WriteOutcome.Unknown, (await write.WaitAsync(Deadline)).Outcome);
         Assert.Equal(WriteOutcome.Unknown, (await local.WaitAsync(Deadline)).Outcome);
         Assert.DoesNotContain("b.WriteAsync", nodes.Calls);
     }
 
     [Fact]
-    public async Task Reads_in_flight_are_retried_when_their_node_is_declared_dead()
+    public async Task Reads_in_flight_are_retried_when_their_connection_drops()
     {
-        var nodes = new FakeNodes("a");
+        var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = default } }, "a", "b");
+        nodes.Report("a");
         nodes["b"].Answer = static (method, args) =>
             method switch
             {
@@ -44,7 +52,8 @@ public sealed class ClusterDiststoreTests
         Task<ListResult> list = nodes.Store.ListAsync(new ListQuery("", null, 1)).AsTask();
         Assert.False(read.IsCompleted || strong.IsCompleted || list.IsCompleted);
 
-        nodes.Update(2, "b");
+        nodes.Report("b");
+        nodes.Drop("a");
         Assert.Equal("b", (await read.WaitAsync(Deadline)).Node);
         Assert.Equal("b", (await strong.WaitAsync(Deadline)).Node);
         Assert.Equal("b", (await list.WaitAsync(Deadline)).Node);
@@ -53,7 +62,8 @@ public sealed class ClusterDiststoreTests
     [Fact]
     public async Task Reads_of_many_keys_are_retried_when_a_node_dies_or_has_no_result()
     {
-        var nodes = new FakeNodes("a");
+        var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = default } }, "a", "b");
+        nodes.Report("a");
         var strong = new ReadOptions(IsStrong: true);
         nodes["b"].Answer = static (method, args) =>
             method switch
@@ -65,15 +75,15 @@ public sealed class ClusterDiststoreTests
         Task<MultiGetResult> bounded = nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "y"])).AsTask();
         Task<MultiGetResult> snapshot = nodes.Store.ReadManyAsync(new MultiGetRequest(["x"], strong)).AsTask();
         Assert.False(bounded.IsCompleted || snapshot.IsCompleted);
-        nodes.Update(2, "b");
+        nodes.Report("b");
+        nodes.Drop("a");
         Assert.Equal(["x", "y"], (await bounded.WaitAsync(Deadline)).Entries.Select(static entry => entry!.Key));
         Assert.Equal(
             (1, "b"),
             await snapshot.WaitAsync(Deadline) is var shown ? (shown.Entries.Count, shown.Read.Node) : default
         );
 
-        nodes.Update(3, "c");
-        nodes["c"].Answer = static (method, _) =>
+        nodes["b"].Answer = static (method, _) =>
             method == "GetManyAsync"
                 ? new ReadResult[] { new(ReadOutcome.Unavailable, null, "c", "why") }
                 : new SnapshotReply(SnapshotStatus.Unknown, [], "c");
@@ -86,60 +96,58 @@ public sealed class ClusterDiststoreTests
         Assert.Empty((await nodes.Store.ReadManyAsync(new MultiGetRequest([], strong))).Entries);
     }
 
-    [Fact]
-    public async Task A_node_that_restarts_is_another_incarnation()
+    [Theory]
+    [InlineData(WriteOutcome.Created, WriteOutcome.Created)]
+    [InlineData(WriteOutcome.Unavailable, WriteOutcome.Unknown)]
+    [InlineData(WriteOutcome.PositionExpired, WriteOutcome.Unknown)]
+    [InlineData(WriteOutcome.OverQuota, WriteOutcome.Unknown)]
+    public async Task A_write_with_a_token_is_repeated_and_a_refusal_leaves_it_unknown(
+        WriteOutcome second,
+        WriteOutcome expected
+    )
     {
-        var nodes = new FakeNodes("a");
-        Task<WriteResult> write = nodes.Store.WriteAsync(SomeWrite).AsTask();
-        nodes.Pool.Update(new Contracts.MemberList(2, [new Contracts.Member("a", "the next one", false)]));
-        Assert.Equal(WriteOutcome.Unknown, (await write.WaitAsync(Deadline)).Outcome);
+        var nodes = new FakeNodes("a", "b");
+        PrimaryRequest? repeated = null;
+        nodes["b"].Answer = (_, arguments) =>
+        {
+            repeated = (PrimaryRequest)arguments[0]!;
+            return new WriteResult(second, default, "b");
+        };
+        var token = new IdempotencyToken("record", [], Position: new CommittedPosition(Guid.Empty, 1));
+        Task<WriteResult> write = nodes
+            .Store.WriteAsync(Transaction.Of(SomeWrite) with { IdempotencyToken = token })
+            .AsTask();
+
+        nodes.Drop("a");
+        await Eventually.TrueAsync("the write ends", () =>
+        {
+            nodes.Time.FireAll(NodeContext.RetryPause);
+            return Task.FromResult(write.IsCompleted);
+        });
+
+        Assert.Equal(expected, (await write).Outcome);
+        Assert.Equal(token with { Attempt = Attempt.Repeat }, repeated!.IdempotencyToken);
     }
 
     [Fact]
-    public async Task Only_calls_from_before_a_lost_connection_end_when_a_silo_is_declared_dead()
+    public void A_node_is_used_only_after_its_start_and_preferred_only_while_it_is_healthy()
     {
-        var nodes = new FakeNodes("a", "b");
-        Task<WriteResult> before = nodes.Store.PutLocalAsync("b", "key", [1], null).AsTask();
-        nodes.Pool.OnConnectionLost();
-        Task<WriteResult> after = nodes.Store.PutLocalAsync("b", "key", [1], null).AsTask();
+        var nodes = new FakeNodes(new GatewaySettings(), "a", "b");
+        string? Chosen() => nodes.Pool.Choose(nodes.Pool.Primary)?.Name;
+        nodes.Report("a", static state => state with { HasStarted = false });
+        Assert.Null(Chosen());
 
-        nodes.Update(2, "b");
-        Assert.Equal(WriteOutcome.Unknown, (await before.WaitAsync(Deadline)).Outcome);
-        Assert.False(after.IsCompleted);
-    }
+        nodes.Report("a", static state => state with { NotReadyReason = "it is alone" });
+        Assert.Equal("a", Chosen());
+        Assert.Equal("no connected node is ready; a: it is alone", nodes.Store.NotReadyReason);
 
-    [Fact]
-    public async Task An_orderly_stop_ends_no_calls_to_other_nodes()
-    {
-        var nodes = new FakeNodes("a", "b");
-        Task<WriteResult> there = nodes.Store.PutLocalAsync("a", "key", [1], null).AsTask();
-        Task<WriteResult> elsewhere = nodes.Store.PutLocalAsync("b", "key", [1], null).AsTask();
-        nodes.Update(2, "a!", "b");
-        nodes.Pool.OnConnectionLost();
-        Assert.False(there.IsCompleted);
-        _ = nodes.Store.WriteAsync(SomeWrite).AsTask();
-        _ = nodes.Store.WriteAsync(SomeWrite).AsTask();
-        Assert.DoesNotContain("a.WriteAsync", nodes.Calls);
+        nodes.Report("b", static state => state with { Availability = Availability.Unreachable("cut off") });
+        Assert.Equal("b", Chosen());
+        Assert.True(nodes.Store is { NotReadyReason: null, HasLostPrimary: true });
 
-        nodes.Update(3, "b");
-        Assert.Equal(WriteOutcome.Unknown, (await there.WaitAsync(Deadline)).Outcome);
-        Assert.False(elsewhere.IsCompleted);
-    }
-
-    [Fact]
-    public async Task An_older_list_is_ignored_until_newer_ones_stop_arriving()
-    {
-        var nodes = new FakeNodes("a", "b");
-        nodes.Update(5, "b");
-        Task<WriteResult> write = nodes.Store.WriteAsync(SomeWrite).AsTask();
-        nodes.Update(4, "a", "b");
-        Assert.Equal(["b"], nodes.Pool.All.Select(static node => node.Name));
-        Assert.False(write.IsCompleted);
-
-        nodes.Time.Advance(NodePool.LateReplyWindow);
-        nodes.Update(1, "c");
-        Assert.Equal(["c"], nodes.Pool.All.Select(static node => node.Name));
-        Assert.Equal(WriteOutcome.Unknown, (await write.WaitAsync(Deadline)).Outcome);
+        nodes.Report("a");
+        Assert.Equal("a", Chosen());
+        Assert.False(nodes.Store.HasLostPrimary);
     }
 
     [Fact]
@@ -155,12 +163,14 @@ public sealed class ClusterDiststoreTests
                 method == "GetKeysAsync" ? new KeysResult(KeysOutcome.Page, ["key"], null, "b") : Found("key");
             for (int i = 0; i < 4; i++)
             {
-                Assert.Equal("b", (await nodes.Store.GetLocalAsync(null, "key")).Node);
-                Assert.Equal("b", (await nodes.Store.GetKeysAsync(null, null)).Node);
-                nodes.Time.Advance(NodePool.StoppedNodeEjectionTime);
+                Assert.Equal("b", (await nodes.Operators.GetLocalAsync(null, "key")).Node);
+                Assert.Equal("b", (await nodes.Operators.GetKeysAsync(null, null)).Node);
+                nodes.Time.Advance(GatewayTimeouts.Ejection);
+                nodes.Report("a");
+                nodes.Report("b");
             }
 
-            Assert.Contains("a.GetLocalAsync", nodes.Calls);
+            Assert.NotEmpty(nodes["a"].Calls);
         }
     }
 
@@ -170,9 +180,9 @@ public sealed class ClusterDiststoreTests
         var nodes = new FakeNodes("a", "b");
         nodes["a"].Answer = static (_, _) => new NodeNotFoundException("gone");
         nodes["b"].Answer = static (_, _) => new WriteResult(WriteOutcome.Created, default, "b");
-        Assert.Equal("b", (await nodes.Store.PutLocalAsync(null, "key", [1], null)).Node);
+        Assert.Equal("b", (await nodes.Operators.PutLocalAsync(null, "key", [1], null)).Node);
         nodes["b"].Answer = static (_, _) => new TimeoutException("slow");
-        Assert.Equal(WriteOutcome.Unknown, (await nodes.Store.PutLocalAsync(null, "key", [1], null)).Outcome);
+        Assert.Equal(WriteOutcome.Unknown, (await nodes.Operators.PutLocalAsync(null, "key", [1], null)).Outcome);
     }
 
     [Fact]
@@ -180,20 +190,23 @@ public sealed class ClusterDiststoreTests
     {
         var nodes = new FakeNodes("a");
         nodes["nobody"].Answer = static (_, _) => new NodeNotFoundException("nobody");
-        Assert.Equal(ReadOutcome.UnknownNode, (await nodes.Store.GetLocalAsync("nobody", "key")).Outcome);
-        Assert.Equal(WriteOutcome.UnknownNode, (await nodes.Store.PutLocalAsync("nobody", "key", [1], null)).Outcome);
-        Assert.Equal(KeysOutcome.UnknownNode, (await nodes.Store.GetKeysAsync("nobody", null)).Outcome);
-        Assert.Equal(WriteOutcome.UnknownNode, (await nodes.Store.DeleteLocalAsync("nobody", "key")).Outcome);
-        Assert.Equal(RoleOutcome.UnknownNode, (await nodes.Store.StepDownAsync("nobody")).Outcome);
+        Assert.Equal(ReadOutcome.UnknownNode, (await nodes.Operators.GetLocalAsync("nobody", "key")).Outcome);
+        Assert.Equal(
+            WriteOutcome.UnknownNode,
+            (await nodes.Operators.PutLocalAsync("nobody", "key", [1], null)).Outcome
+        );
+        Assert.Equal(KeysOutcome.UnknownNode, (await nodes.Operators.GetKeysAsync("nobody", null)).Outcome);
+        Assert.Equal(WriteOutcome.UnknownNode, (await nodes.Operators.DeleteLocalAsync("nobody", "key")).Outcome);
+        Assert.Equal(RoleOutcome.UnknownNode, (await nodes.Operators.StepDownAsync("nobody")).Outcome);
 
         nodes["a"].Answer = static (_, _) => new TimeoutException("slow");
-        Assert.Equal(ReadOutcome.Unavailable, (await nodes.Store.GetLocalAsync("a", "key")).Outcome);
-        Assert.Equal(WriteOutcome.Unknown, (await nodes.Store.PutLocalAsync("a", "key", [1], null)).Outcome);
-        Assert.Equal(KeysOutcome.Unavailable, (await nodes.Store.GetKeysAsync("a", null)).Outcome);
-        Assert.Equal(RoleOutcome.Unavailable, (await nodes.Store.StepDownAsync("a")).Outcome);
+        Assert.Equal(ReadOutcome.Unavailable, (await nodes.Operators.GetLocalAsync("a", "key")).Outcome);
+        Assert.Equal(WriteOutcome.Unknown, (await nodes.Operators.PutLocalAsync("a", "key", [1], null)).Outcome);
+        Assert.Equal(KeysOutcome.Unavailable, (await nodes.Operators.GetKeysAsync("a", null)).Outcome);
+        Assert.Equal(RoleOutcome.Unavailable, (await nodes.Operators.StepDownAsync("a")).Outcome);
 
         // Without a list of members the gateway cannot know whether the node exists.
-        ClusterDiststore early = new FakeNodes().Store;
+        OperatorCalls early = new FakeNodes().Operators;
         Assert.Equal(ReadOutcome.Unavailable, (await early.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await early.PutLocalAsync("a", "key", [1], null)).Outcome);
         Assert.Equal(KeysOutcome.Unavailable, (await early.GetKeysAsync("a", null)).Outcome);
@@ -228,8 +241,6 @@ public sealed class ClusterDiststoreTests
     [Fact]
     public async Task Single_reads_are_limited_and_refused_without_a_retry_when_the_queue_is_full()
     {
-        // Xunit's would start a thread for each of thousands of continuations.
-        SynchronizationContext.SetSynchronizationContext(null);
         foreach ((string method, bool isLocal) in new[] { ("a.GetAsync", false), ("a.GetLocalAsync", true) })
         {
             var nodes = new FakeNodes("a");
@@ -237,15 +248,15 @@ public sealed class ClusterDiststoreTests
             nodes["a"].Answer = (_, _) => answers.Task;
             Task<ReadResult> ReadAsync() =>
                 isLocal
-                    ? nodes.Store.GetLocalAsync("a", "key").AsTask()
+                    ? nodes.Operators.GetLocalAsync("a", "key").AsTask()
                     : nodes.Store.GetAsync("key", new ReadOptions { IsStrong = true }).AsTask();
             Task<ReadResult>[] reads =
             [
                 .. Enumerable
-                    .Range(0, ClusterDiststore.MaxSingleReads + ClusterDiststore.MaxWaitingReads)
+                    .Range(0, CallLimiters.MaxSingleReads + CallLimiters.MaxWaitingReads)
                     .Select(_ => ReadAsync()),
             ];
-            Assert.Equal(ClusterDiststore.MaxSingleReads, nodes.Calls.Count());
+            Assert.Equal(CallLimiters.MaxSingleReads, nodes.Calls.Count());
 
             Task<ReadResult> refused = ReadAsync();
             Assert.True(refused.IsCompleted);
@@ -253,7 +264,7 @@ public sealed class ClusterDiststoreTests
                 (ReadOutcome.Busy, "too many reads wait already"),
                 ((await refused).Outcome, (await refused).Detail)
             );
-            Assert.Equal(ClusterDiststore.MaxSingleReads, nodes.Calls.Count(call => call == method));
+            Assert.Equal(CallLimiters.MaxSingleReads, nodes.Calls.Count(call => call == method));
 
             answers.SetResult(Found("key"));
             Assert.All(await Task.WhenAll(reads).WaitAsync(Deadline), static read =>
@@ -264,30 +275,14 @@ public sealed class ClusterDiststoreTests
     }
 
     [Fact]
-    public async Task A_connection_that_is_lost_soon_after_a_death_ends_calls_too()
-    {
-        var nodes = new FakeNodes("a", "b");
-        Task<WriteResult> write = nodes.Store.PutLocalAsync("b", "key", [1], null).AsTask();
-        nodes.Update(2, "b");
-        Assert.False(write.IsCompleted);
-        nodes.Pool.OnConnectionLost();
-        Assert.Equal(WriteOutcome.Unknown, (await write.WaitAsync(Deadline)).Outcome);
-
-        nodes.Time.Advance(NodePool.CallTimeout);
-        Task<WriteResult> later = nodes.Store.PutLocalAsync("b", "key", [1], null).AsTask();
-        nodes.Pool.OnConnectionLost();
-        Assert.False(later.IsCompleted);
-    }
-
-    [Fact]
     public async Task A_node_that_has_just_died_is_unavailable_and_not_unknown()
     {
         var nodes = new FakeNodes("a");
-        nodes.Pool.All[0].EndAllCalls();
-        Assert.Equal(ReadOutcome.Unavailable, (await nodes.Store.GetLocalAsync("a", "key")).Outcome);
-        Assert.Equal(WriteOutcome.Unavailable, (await nodes.Store.PutLocalAsync("a", "key", [1], null)).Outcome);
-        Assert.Equal(KeysOutcome.Unavailable, (await nodes.Store.GetKeysAsync("a", null)).Outcome);
-        Assert.Equal(RoleOutcome.Unavailable, (await nodes.Store.StepDownAsync("a")).Outcome);
+        nodes.Drop("a");
+        Assert.Equal(ReadOutcome.Unavailable, (await nodes.Operators.GetLocalAsync("a", "key")).Outcome);
+        Assert.Equal(WriteOutcome.Unavailable, (await nodes.Operators.PutLocalAsync("a", "key", [1], null)).Outcome);
+        Assert.Equal(KeysOutcome.Unavailable, (await nodes.Operators.GetKeysAsync("a", null)).Outcome);
+        Assert.Equal(RoleOutcome.Unavailable, (await nodes.Operators.StepDownAsync("a")).Outcome);
         Assert.Empty(nodes.Calls);
     }
 
@@ -305,24 +300,12 @@ public sealed class ClusterDiststoreTests
         )
         {
             nodes["a"].Answer = (_, _) => Task.FromException(failure);
-            await nodes.Store.ReportAsync(request);
+            await nodes.Operators.ReportAsync(request);
         }
 
         Assert.Equal(["a.ReportAsync", "a.ReportAsync"], nodes.Calls);
         nodes["a"].Answer = static (_, _) => new EventList("a", []);
-        Assert.Equal("a", (await nodes.Store.GetEventsAsync(1)).Node);
-    }
-
-    [Fact]
-    public void A_later_failure_does_not_shorten_an_ejection()
-    {
-        var nodes = new FakeNodes("a", "b");
-        nodes.Pool.Eject(nodes.Pool.All[0], isGone: true);
-        nodes.Pool.Eject(nodes.Pool.All[0]);
-        nodes.Time.Advance(2 * NodePool.EjectionTime);
-        Assert.True(nodes.Pool.All[0].IsEjected(nodes.Time.GetTimestamp()));
-        nodes.Time.Advance(NodePool.StoppedNodeEjectionTime);
-        Assert.False(nodes.Pool.All[0].IsEjected(nodes.Time.GetTimestamp()));
+        Assert.Equal("a", (await nodes.Operators.GetEventsAsync(1)).Node);
     }
 
     private static ReadResult Found(string key) => new(ReadOutcome.Found, new Entry(key, [], null, default), "b");

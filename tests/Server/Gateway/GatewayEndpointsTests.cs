@@ -14,7 +14,7 @@ public sealed class GatewayEndpointsTests
         GatewayEndpoints endpoints = Create("both:30000", "[::2]:30001");
         Assert.Equal(
             ["127.0.0.1:30000", "127.0.0.2:30000", "[::1]:30000", "[::2]:30001"],
-            await ResolveAsync(endpoints)
+            await endpoints.ResolveAsync()
         );
         Assert.Equal("both:30000 (127.0.0.1, 127.0.0.2, ::1), [::2]:30001", endpoints.Description);
     }
@@ -23,15 +23,15 @@ public sealed class GatewayEndpointsTests
     public async Task A_name_is_resolved_each_time_and_keeps_its_addresses_if_that_fails()
     {
         GatewayEndpoints endpoints = Create("both:1", "late:2");
-        Assert.Equal(3, (await ResolveAsync(endpoints)).Length);
+        Assert.Equal(3, (await endpoints.ResolveAsync()).Length);
         Assert.Contains("late:2 (no such name)", endpoints.Description, StringComparison.Ordinal);
 
         _names["late"] = ["127.0.0.9"];
         _names["both"] = ["127.0.0.7"];
-        Assert.Equal(["127.0.0.7:1", "127.0.0.9:2"], await ResolveAsync(endpoints));
+        Assert.Equal(["127.0.0.7:1", "127.0.0.9:2"], await endpoints.ResolveAsync());
 
         _names.Remove("both");
-        Assert.Equal(["127.0.0.7:1", "127.0.0.9:2"], await ResolveAsync(endpoints));
+        Assert.Equal(["127.0.0.7:1", "127.0.0.9:2"], await endpoints.ResolveAsync());
         Assert.Contains("both:1 (no such name)", endpoints.Description, StringComparison.Ordinal);
     }
 
@@ -42,11 +42,8 @@ public sealed class GatewayEndpointsTests
         [
             .. Enumerable.Range(1, 2 * GatewayEndpoints.MaxAddresses).Select(static number => $"127.0.0.{number}"),
         ];
-        Assert.Equal(GatewayEndpoints.MaxAddresses, (await ResolveAsync(Create("many:1"))).Length);
+        Assert.Equal(GatewayEndpoints.MaxAddresses, (await Create("many:1").ResolveAsync()).Length);
     }
-
-    private static async Task<string[]> ResolveAsync(GatewayEndpoints endpoints) =>
-        [.. (await endpoints.GetGateways()).Select(static uri => $"{uri.Host}:{uri.Port}")];
 
     private GatewayEndpoints Create(params string[] endpoints) =>
         new(
@@ -55,7 +52,6 @@ public sealed class GatewayEndpointsTests
                 _names.TryGetValue(name, out string[]? addresses)
                     ? Task.FromResult(addresses.Select(IPAddress.Parse).ToArray())
                     : Task.FromException<IPAddress[]>(new NoSuchName()),
-            TimeSpan.FromSeconds(1),
             TimeProvider.System
         );
 

@@ -1,4 +1,3 @@
-using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Gateway;
@@ -23,47 +22,41 @@ public sealed class OpenGatewayCheckTests
     )
     {
         var nodes = new FakeNodes(
-            new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null, AllowOpenGateway = isAllowed } }
+            new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null, AllowOpenGateway = isAllowed } },
+            "a"
         );
-        Assert.Null(nodes.Pool.Named("a"));
+        Assert.Null(nodes.Pool.Choose(preferred: null));
 
-        nodes.Pool.Update(Members("first", nodesHaveTokens ? ["a"] : []));
+        nodes.Report("a", state => state with { NodesWithTokens = nodesHaveTokens ? ["a"] : [] });
 
         Assert.Equal(serves, nodes.Store.NotReadyReason is null);
-        Assert.Equal(serves, nodes.Pool.Next() is not null);
-        Assert.Equal(serves, nodes.Pool.Named("a") is not null);
+        Assert.Equal(serves, nodes.Pool.Choose(preferred: null) is not null);
     }
 
     [Fact]
     public async Task A_running_gateway_refuses_while_a_node_has_access_tokens()
     {
-        var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = ByteSize.FromMiB(1) } });
+        var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = ByteSize.FromMiB(1) } }, "b", "a");
         ClusterDiststore store = nodes.Store;
         var cached = new ReadOptions(MaxStale: TimeSpan.MaxValue, OnlyIfCached: true);
-        nodes.Pool.Update(Members("first", withTokens: []));
+        nodes.Report("b");
         Assert.Equal(ReadOutcome.NotCached, (await store.GetAsync("key", cached)).Outcome);
 
-        nodes.Pool.Update(Members("second", withTokens: ["a"]));
-        nodes.Pool.Update(Members("second", withTokens: [])); // b knows nothing of the tokens of a
+        nodes.Report("a", static state => state with { NodesWithTokens = ["a"] });
+        nodes.Report("b"); // b knows nothing of the tokens of a
 
         string?[] reasons =
         [
             (await store.GetAsync("key", cached)).Detail,
-            (await store.GetLocalAsync("b", "key")).Detail,
-            (await store.GetKeysAsync("b", after: null)).Detail,
+            (await nodes.Operators.GetLocalAsync("b", "key")).Detail,
+            (await nodes.Operators.GetKeysAsync("b", after: null)).Detail,
             (await store.WriteAsync(new Write("key", [1]))).Detail,
         ];
         Assert.All(reasons, static reason => Assert.Contains("Security:TokensFile", reason, StringComparison.Ordinal));
         Assert.Empty(nodes.Calls);
 
-        nodes.Pool.Update(Members("third", withTokens: []));
+        nodes.Drop("a");
+        nodes.Report("b");
         Assert.Null(store.NotReadyReason);
     }
-
-    private static MemberList Members(string incarnation, string[] withTokens) =>
-        new(
-            1,
-            [new("a", incarnation, IsLeaving: false), new("b", "only", IsLeaving: false)],
-            NodesWithTokens: withTokens
-        );
 }

@@ -17,6 +17,8 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 
     public bool HasLostPrimary { get; set; }
 
+    public string? NotReadyReason => null;
+
     public ValueTask<ReadResult> GetAsync(
         string key,
         ReadOptions options = default,

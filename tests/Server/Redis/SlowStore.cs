@@ -18,6 +18,8 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
 
     public bool HasLostPrimary => node.HasLostPrimary;
 
+    public string? NotReadyReason => node.NotReadyReason;
+
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
     /// <summary>Gets all requests but those that only fetch a position.</summary>

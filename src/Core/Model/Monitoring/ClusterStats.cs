@@ -5,8 +5,13 @@ namespace Diststore.Core.Model.Monitoring;
 /// <summary>The statistics of all nodes and gateways.</summary>
 /// <param name="Node">The node that collected them; empty if none answered.</param>
 /// <param name="Members">One element for each process.</param>
+/// <param name="Gateways">The state of each gateway, the newest first. A restarted gateway can appear twice.</param>
 [GenerateSerializer, Immutable, Alias("diststore.clusteractivity")]
-public sealed record ClusterStats([property: Id(0)] string Node, [property: Id(1)] MemberStats[] Members);
+public sealed record ClusterStats(
+    [property: Id(0)] string Node,
+    [property: Id(1)] MemberStats[] Members,
+    [property: Id(2)] GatewayStatus[]? Gateways = null
+);
 
 /// <summary>The statistics of one node or gateway.</summary>
 /// <param name="Stats">Its statistics. All numbers are zero if it did not answer.</param>

@@ -59,6 +59,19 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             new("lost", EventLevel.Bad, $"{member} is lost", "it stopped answering")
         );
 
+    /// <summary>
+    /// Records that a gateway has fallen silent. <paramref name="lastReport"/> identifies its last report, so the event
+    /// is listed once even if several nodes have that report.
+    /// </summary>
+    public void GatewayLost(string gateway, string lastReport) =>
+        record(
+            new("gateway-lost", EventLevel.Bad, $"The gateway {gateway} is lost", "it stopped reporting")
+            {
+                SharedId = $"gateway-{lastReport}",
+                Node = gateway,
+            }
+        );
+
     /// <summary>Records that the node starts again after a failure.</summary>
     public void Failed(string reason) => Bad("failed", $"{node} has failed and starts again", reason);
 

@@ -51,7 +51,7 @@ internal sealed class WritePath(
     public async Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken clientGone = default)
     {
         long sentAt = 0;
-        WriteReply? earlierUnknownReply = null; // the reply to an earlier attempt that may have been done
+        var attempts = new WriteAttempts(request);
         WriteReply? lastReply;
         try
         {
@@ -61,29 +61,24 @@ internal sealed class WritePath(
                 cancellationToken: clientGone
             );
         }
-        catch (Exception e)
-            when (earlierUnknownReply is not null && e is (OperationCanceledException or StoreFailedException))
+        catch (Exception e) when (attempts.IsInDoubt && e is (OperationCanceledException or StoreFailedException))
         {
             lastReply = null; // this node is stopping or has failed
         }
 
-        // A refusal says only that the last attempt was not done. If an earlier attempt may have been done, the
-        // outcome stays unknown.
-        bool wasRefused =
-            lastReply?.Status is WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.PositionExpired;
-        if (lastReply is null || wasRefused)
-        {
-            lastReply = earlierUnknownReply ?? lastReply;
-        }
-
         if (lastReply is null)
         {
-            return new WriteResult(
-                WriteOutcome.Unavailable,
+            WriteOutcome outcome = attempts.OutcomeAfter(WriteOutcome.Unavailable);
+            lastReply = new WriteReply(
+                outcome,
                 Version: default,
-                Name,
+                View: null,
                 observer.LatestAvailability.NoAnswerReason
             );
+        }
+        else if (attempts.IsInDoubt)
+        {
+            lastReply = lastReply with { Status = attempts.OutcomeAfter(lastReply.Status) };
         }
 
         return await UpdateOwnDataAndGetResultAsync(request, lastReply, sentAt);
@@ -99,7 +94,7 @@ internal sealed class WritePath(
             }
 
             sentAt = context.Timestamp;
-            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, request), clientGone);
+            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, attempts.Next), clientGone);
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, repliedView: null);
@@ -111,16 +106,9 @@ internal sealed class WritePath(
                 );
             }
 
-            if (request.IdempotencyToken is not null && IsUnknownWithNewPrimary(reply, view))
+            if (attempts.MayRepeat && IsUnknownWithNewPrimary(reply, view))
             {
-                // Every primary answers an idempotency token without a Position with PositionExpired. So an attempt
-                // with such a token was certainly not done, even though its reply is missing.
-                earlierUnknownReply = request.IdempotencyToken.Position is null ? null : reply;
-                if (earlierUnknownReply is not null && request.HasScript)
-                {
-                    request = request.AfterUnknownOutcome();
-                }
-
+                attempts.OnUnknownOutcome();
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Registry;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
@@ -12,7 +13,7 @@ namespace Diststore.Server.Http.Endpoints;
 /// <c>POST /v1/cluster/step-down</c>, <c>/maintenance</c> and <c>/force-election</c>: change the roles of the masters.
 /// A successful response has the new state of the cluster.
 /// </summary>
-internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
+internal sealed class RoleRoutes(INodeAccess nodes, IClusterStats stats, IClusterEvents events)
 {
     // The error for an invalid query parameter "for", the duration of the maintenance.
     private static readonly string InvalidDurationMessage =
@@ -98,7 +99,7 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 
         var request = new OperatorRequest(action, node ?? result.Node, TokenPrincipal.NameOf(context), duration);
         await events.ReportAsync(request);
-        await ServiceRoutes.ShowClusterAsync(context, nodes);
+        await ServiceRoutes.ShowClusterAsync(context, nodes, stats);
     }
 
     private static ApiProblem ToProblem(RoleResult result, string? node) =>

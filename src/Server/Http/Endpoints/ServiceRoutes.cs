@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
@@ -13,25 +14,25 @@ namespace Diststore.Server.Http.Endpoints;
 /// Serves the status of the cluster (<c>/v1/cluster</c>), the rights of an access token (<c>/v1/access</c>), and the
 /// OpenAPI document.
 /// </summary>
-internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
+internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, TimeProvider time)
 {
     private static readonly byte[] OpenApi = ReadOpenApi();
 
     // Getting the cluster's status calls all nodes. Requests with "Cache-Control: max-age=1" share one status for half
     // a second, so many open dashboards cost little.
-    private readonly SharedResult<ClusterStatus> _recentStatus = new(
-        () => nodes.GetStatusAsync().AsTask(),
+    private readonly SharedResult<FullStatus> _recentStatus = new(
+        () => FetchAsync(nodes, stats),
         TimeSpan.FromMilliseconds(500),
         time
     );
-    private readonly SerializedBodyCache<ClusterStatus> _recentStatusBody = new(ToJson);
+    private readonly SerializedBodyCache<FullStatus> _recentStatusBody = new(ToJson);
 
     public static Task OpenApiAsync(HttpContext context) =>
         ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, ignoresMemoryLimit: true);
 
     /// <summary>
-    /// Responds with the status of the cluster: the masters and all live nodes. A request with <c>Cache-Control:
-    /// max-age=1</c> may get a status that was fetched for an earlier request.
+    /// Responds with the status of the cluster: the masters, all live nodes and the gateways. A request with
+    /// <c>Cache-Control: max-age=1</c> may get a status that was fetched for an earlier request.
     /// </summary>
     public Task ClusterAsync(HttpContext context, RequestTarget target)
     {
@@ -45,7 +46,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
             return ShowClusterAsync(context, nodes, _recentStatus.GetAsync(), _recentStatusBody.Get);
         }
 
-        return ShowClusterAsync(context, nodes);
+        return ShowClusterAsync(context, nodes, stats);
     }
 
     /// <summary>
@@ -70,18 +71,29 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     }
 
     /// <summary>Fetches the current status of the cluster, and responds with it.</summary>
-    public static Task ShowClusterAsync(HttpContext context, INodeAccess nodes) =>
-        ShowClusterAsync(context, nodes, nodes.GetStatusAsync().AsTask(), ToJson);
+    public static Task ShowClusterAsync(HttpContext context, INodeAccess nodes, IClusterStats stats) =>
+        ShowClusterAsync(context, nodes, FetchAsync(nodes, stats), ToJson);
+
+    private static async Task<FullStatus> FetchAsync(INodeAccess nodes, IClusterStats stats)
+    {
+        Task<ClusterStats> reports = stats.GetStatsAsync();
+        ClusterStatus status = await nodes.GetStatusAsync();
+        GatewayStatus[] newestFirst = (await reports).Gateways ?? [];
+        IEnumerable<GatewayStatus> gateways = newestFirst
+            .DistinctBy(static gateway => (gateway.Name, gateway.Url))
+            .OrderBy(static gateway => gateway.Name, StringComparer.Ordinal);
+        return new FullStatus(status, [.. gateways]);
+    }
 
     private static async Task ShowClusterAsync(
         HttpContext context,
         INodeAccess nodes,
-        Task<ClusterStatus> statusTask,
-        Func<ClusterStatus, byte[]> serialize
+        Task<FullStatus> statusTask,
+        Func<FullStatus, byte[]> serialize
     )
     {
-        ClusterStatus status = await statusTask;
-        if (status.Nodes.Length == 0)
+        FullStatus status = await statusTask;
+        if (status.Cluster.Nodes.Length == 0)
         {
             string detail = nodes.NotReadyReason ?? "no node responds";
             await ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, detail);
@@ -92,17 +104,24 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
             context,
             KnownHeaders.Json,
             serialize(status),
-            status.Node,
+            status.Cluster.Node,
             ignoresMemoryLimit: true
         );
     }
 
-    private static byte[] ToJson(ClusterStatus status)
+    private static byte[] ToJson(FullStatus full)
     {
+        (ClusterStatus status, GatewayStatus[] gateways) = full;
         Availability availability = status.Availability;
         var response = new ClusterResponse(
             status.Masters is { } masters ? ToBody(masters.View, masters.Missing, availability) : null,
             status.Nodes.Select(ToBody),
+            gateways.Select(static gateway => new GatewayBody(
+                gateway.Name,
+                gateway.Url,
+                gateway.Version,
+                gateway.Nodes
+            )),
             status.Down ?? [],
             WritesRefused: availability.IsWritable ? null : availability.Refusal,
             WritesRefusedBecause: availability.Reason,
@@ -110,7 +129,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
             FailoverPossible: availability.NoFailoverReason is null,
             availability.NoFailoverReason,
             status.Voters ?? [],
-            status.Warnings ?? []
+            [.. status.Warnings ?? [], .. gateways.SelectMany(gateway => gateway.FindWarnings(status.Nodes))]
         );
         return JsonText.Serialize(response);
     }
@@ -146,4 +165,6 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
         stream.CopyTo(text);
         return text.ToArray();
     }
+
+    private sealed record FullStatus(ClusterStatus Cluster, GatewayStatus[] Gateways);
 }

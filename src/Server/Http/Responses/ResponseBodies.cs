@@ -41,6 +41,7 @@ internal sealed record ResultBody(string Key, string? Version, string? Number);
 internal sealed record ClusterResponse(
     MastersBody? Masters,
     IEnumerable<NodeBody> Nodes,
+    IEnumerable<GatewayBody> Gateways,
     DownNode[] Down,
     WriteRefusal? WritesRefused,
     string? WritesRefusedBecause,
@@ -50,6 +51,8 @@ internal sealed record ClusterResponse(
     VoterStatus[] Voters,
     string[] Warnings
 );
+
+internal sealed record GatewayBody(string Name, string Url, string Version, string[] Nodes);
 
 internal sealed record MastersBody(
     long Epoch,

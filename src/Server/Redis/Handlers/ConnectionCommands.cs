@@ -179,7 +179,7 @@ internal static class ConnectionCommands
         IDiststore store = session.Services.Cluster.Store;
         if (store.HasLostPrimary && !session.IsSubscribed && session.Multi is null)
         {
-            string? reason = (store as INodeAccess)?.NotReadyReason;
+            string? reason = store.NotReadyReason;
             throw new CommandException(reason is null ? Errors.LostPrimary : $"LOADING {reason}");
         }
 

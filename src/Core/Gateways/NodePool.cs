@@ -1,0 +1,382 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Gateways;
+
+/// <summary>
+/// The links of a gateway. The pool opens a link to each node that <see cref="KnownMembers"/> has chosen, and polls
+/// the node through it. So the gateway observes each node on the connection that carries its clients' requests.
+/// Thread-safe.
+/// </summary>
+/// <param name="transport">Connects to nodes.</param>
+/// <param name="findRefusal">
+/// Takes whether a node requires access tokens, and returns <see cref="Refusal"/>. One call at a time.
+/// </param>
+/// <param name="time">The clock.</param>
+/// <param name="random">Chooses the nodes.</param>
+/// <param name="logger">The log.</param>
+internal sealed partial class NodePool<TNode>(
+    IGatewayTransport<TNode> transport,
+    Func<bool, string?> findRefusal,
+    TimeProvider time,
+    Random random,
+    ILogger logger
+)
+    where TNode : class
+{
+    // With fewer links to chosen nodes, the pool also uses the endpoints of Cluster:Join.
+    private const int MinDirectLinks = 2;
+
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan ResolvePeriod = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan PollTimeout = TimeSpan.FromSeconds(1);
+
+    // A killed node leaves the membership within this time. So no work for a new connection delays a failover.
+    private static readonly TimeSpan ReconnectPause = TimeSpan.FromSeconds(1);
+
+    // If Cluster:Join has more endpoints than the pool may use at once, it tries the next ones after this time.
+    private static readonly TimeSpan JoinRotationPeriod = TimeSpan.FromSeconds(5);
+
+    private readonly Lock _lock = new();
+    private readonly KnownMembers _members = new(random); // guarded by _lock
+    private readonly RetryLog _retryLog = new(); // guarded by _lock
+
+    // The task that runs each link. It ends a pause after the link has closed. The loop of RunAsync only.
+    private readonly Dictionary<NodeLink<TNode>, Task> _runs = [];
+    private bool _wasConnected; // the loop of RunAsync only
+
+    private volatile NodeLink<TNode>[] _links = [];
+    private volatile string[] _joinEndpoints = [];
+    private volatile string? _refusal;
+    private volatile bool _hasFoundCluster;
+    private uint _roundRobinCounter = (uint)random.Next(); // so that gateways poll different nodes for invalidations
+
+    public IReadOnlyList<NodeLink<TNode>> Links => _links;
+
+    /// <summary>The incarnation id of the primary; null before the first election.</summary>
+    public Guid? Primary => _members.View?.Primary.IncarnationId;
+
+    /// <summary>The reason why the gateway must serve no data, or null.</summary>
+    public string? Refusal => _refusal;
+
+    /// <summary>The reason why the gateway cannot serve requests, or null.</summary>
+    public string? NotReadyReason
+    {
+        get
+        {
+            if (Refusal is not null || FindBestResponder() is not { } node)
+            {
+                return Refusal ?? NotConnectedReason;
+            }
+
+            return node.NotReadyReason is { } reason ? $"no connected node is ready; {node.Id.Name}: {reason}" : null;
+        }
+    }
+
+    /// <summary>The cluster's ability to acknowledge writes, according to the node that would get a write.</summary>
+    public Availability Availability =>
+        Refusal is null && FindBestResponder() is { } node
+            ? node.Availability
+            : Availability.Unreachable(Refusal ?? NotConnectedReason);
+
+    private string NotConnectedReason =>
+        _hasFoundCluster ? "no node of the cluster answers" : "the gateway has not yet found the cluster";
+
+    /// <summary>
+    /// Returns a link in the best state. Among equals, returns the preferred one, or else the next one round-robin.
+    /// Returns null if no link is usable, and during a <see cref="Refusal"/>.
+    /// </summary>
+    /// <param name="preferred">The incarnation id of the preferred node.</param>
+    /// <param name="avoided">The link of the previous attempt. It comes last among equals.</param>
+    public NodeLink<TNode>? Choose(Guid? preferred, NodeLink<TNode>? avoided = null)
+    {
+        uint start = preferred is null ? Interlocked.Increment(ref _roundRobinCounter) : _roundRobinCounter;
+        NodeLink<TNode>? link = FindBest(start, preferred, avoided);
+        return Refusal is null ? link : null;
+    }
+
+    /// <summary>Opens and closes links until the gateway stops.</summary>
+    /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        Task resolving = ResolveJoinAsync(stopping);
+        try
+        {
+            while (!resolving.IsCompleted)
+            {
+                CheckLinks(stopping);
+                LogIfConnectionChanged();
+                await Task.Delay(CheckPeriod, time, stopping);
+            }
+
+            await resolving;
+        }
+        finally
+        {
+            Array.ForEach(_links, static link => link.Close());
+            await Task.WhenAll(_runs.Values);
+        }
+    }
+
+    private NodeLink<TNode>? FindBest(uint start, Guid? preferred, NodeLink<TNode>? avoided)
+    {
+        NodeLink<TNode>[] links = _links;
+        long now = time.GetTimestamp();
+        NodeLink<TNode>? best = null;
+        LinkState bestState = LinkState.Unusable;
+        for (long i = 0; i < links.Length; i++)
+        {
+            NodeLink<TNode> link = links[(start + i) % links.Length];
+            LinkState state = link.StateAt(now);
+            if (state == LinkState.Unusable)
+            {
+                continue;
+            }
+
+            bool isPreferred = link != avoided && link.Responder.Id.IncarnationId == preferred;
+            bool winsTie = isPreferred || best == avoided;
+            if (state < bestState || (state == bestState && winsTie))
+            {
+                best = link;
+                bestState = state;
+            }
+        }
+
+        return best;
+    }
+
+    // Returns null if no node has replied for too long.
+    private ResponderState? FindBestResponder()
+    {
+        NodeLink<TNode>? link = FindBest(start: 0, Primary, avoided: null);
+        return link?.TimeSinceReply < GatewayTimeouts.NotReady ? link.Responder : null;
+    }
+
+    private async Task ResolveJoinAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            _joinEndpoints = await transport.ResolveJoinAsync();
+            if (_joinEndpoints.Length == 0 && !_hasFoundCluster)
+            {
+                LogConnectFailure(transport.JoinDescription);
+            }
+
+            await Task.Delay(ResolvePeriod, time, stopping);
+        }
+    }
+
+    private void CheckLinks(CancellationToken stopping)
+    {
+        string[] wanted = FindWantedEndpoints();
+        foreach (NodeLink<TNode> link in _links)
+        {
+            Check(link, isWanted: wanted.Contains(link.Endpoint));
+        }
+
+        foreach (string endpoint in wanted.Except(_links.Select(static link => link.Endpoint)))
+        {
+            var link = new NodeLink<TNode>(endpoint, time);
+            _links = [.. _links, link];
+            _runs.Add(link, RunLinkAsync(link, stopping));
+        }
+    }
+
+    // Cluster:Join is needed at the start, after all nodes have got new addresses, and if the nodes' own endpoints
+    // cannot be reached, as behind NAT. Its links are like any other.
+    private string[] FindWantedEndpoints()
+    {
+        string[] chosen;
+        int needed;
+        lock (_lock)
+        {
+            chosen = _members.ChosenEndpoints;
+            needed = Math.Clamp(_members.Count, 1, MinDirectLinks);
+        }
+
+        string[] ready = [.. _links.Where(link => link.State < LinkState.NotReady).Select(link => link.Endpoint)];
+        if (chosen.Count(ready.Contains) >= needed)
+        {
+            return chosen;
+        }
+
+        string[] join = [.. _joinEndpoints.Except(chosen)];
+        long rotations = (long)(time.GetElapsedTime(startingTimestamp: 0) / JoinRotationPeriod);
+        int first = (int)(rotations * KnownMembers.MaxChosen % Math.Max(join.Length, 1));
+
+        // A link that works stays, even if its name now has other addresses.
+        string[] candidates = [.. ready.Except(chosen), .. join[first..], .. join[..first]];
+        return [.. chosen, .. candidates.Distinct().Take(KnownMembers.MaxChosen)];
+    }
+
+    private void Check(NodeLink<TNode> link, bool isWanted)
+    {
+        if (_runs[link].IsCompleted)
+        {
+            _runs.Remove(link);
+            _links = Array.FindAll(_links, other => other != link);
+            return;
+        }
+
+        if (IsDeadOrDeposed(link))
+        {
+            link.Close();
+        }
+        else if (!isWanted)
+        {
+            link.Drain();
+        }
+
+        if (link.State == LinkState.Silent && _links.Any(static other => other.State < LinkState.Silent))
+        {
+            link.EndRepeatableCalls();
+        }
+    }
+
+    // A primary that knows its successor keeps its link, because it forwards its calls. Otherwise a planned handover
+    // would give writes an unknown outcome.
+    private bool IsDeadOrDeposed(NodeLink<TNode> link)
+    {
+        lock (_lock)
+        {
+            if (link.List is not { } list)
+            {
+                return false;
+            }
+
+            long deposedAt = link.DeposedAt ?? time.GetTimestamp();
+            link.DeposedAt = _members.IsDeposed(list.Responder) ? deposedAt : null;
+            bool isDue = link.DeposedAt is not null && time.GetElapsedTime(deposedAt) >= GatewayTimeouts.DeposedPrimary;
+            return isDue || _members.HasDied(list);
+        }
+    }
+
+    private async Task RunLinkAsync(NodeLink<TNode> link, CancellationToken stopping)
+    {
+        try
+        {
+            await using var connection = await transport.ConnectAsync(link.Endpoint, OnFailure, link.Closed);
+            using CancellationTokenRegistration onLost = connection.Lost.Register(link.Close);
+            link.OnConnected(connection);
+            try
+            {
+                await PollAsync(link, connection);
+            }
+            catch (Exception exception)
+            {
+                OnFailure(exception);
+            }
+
+            link.Close();
+            LogDisconnected(link.Endpoint);
+        }
+        catch (Exception exception)
+        {
+            OnFailure(exception);
+        }
+
+        await Task.Delay(ReconnectPause, time, stopping).IgnoreFailure();
+
+        void OnFailure(Exception exception)
+        {
+            if (!link.Closed.IsCancellationRequested)
+            {
+                LogConnectFailure($"{link.Endpoint}: {exception.GetBaseException().Message}");
+            }
+        }
+    }
+
+    // Throws when the link closes, or when the node has been silent for long. A new connection is then better than
+    // this one, whose retransmissions become rare.
+    private async Task PollAsync(NodeLink<TNode> link, INodeConnection<TNode> connection)
+    {
+        bool hasFailed = false;
+        while (true)
+        {
+            // With the epoch -1, the node replies at once.
+            long knownEpoch = link.List is { } last && !hasFailed ? last.Responder.Epoch : -1;
+            try
+            {
+                link.Closed.ThrowIfCancellationRequested();
+                OnPolled(link, await connection.PollAsync(knownEpoch).WaitAsync(PollTimeout, time, link.Closed));
+                hasFailed = false;
+            }
+            catch (Exception exception) when (!hasFailed || link.TimeSinceReply < GatewayTimeouts.Call)
+            {
+                // The first failure can come from a pause of this process.
+                hasFailed = true;
+                LogPollFailed(link.Endpoint, exception.Message);
+                await Task.Delay(CheckPeriod, time, link.Closed);
+            }
+        }
+    }
+
+    private void OnPolled(NodeLink<TNode> link, MemberList list)
+    {
+        lock (_lock)
+        {
+            if (link.List is null)
+            {
+                _retryLog.OnSuccess();
+                LogConnected(list.Responder.Id.Name, link.Endpoint);
+            }
+
+            // This comes before the link can be used. Otherwise an open gateway would serve data for a moment.
+            if (list.Responder.HasStarted)
+            {
+                var others = _links.Where(other => other != link && other.State < LinkState.Silent);
+                _members.Update(list, others.Select(static other => other.List).OfType<MemberList>());
+                _refusal = findRefusal(_members.AnyRequiresToken);
+                _hasFoundCluster = true;
+            }
+
+            link.OnPolled(list);
+        }
+    }
+
+    private void LogIfConnectionChanged()
+    {
+        bool isConnected = FindBestResponder() is not null;
+        if (isConnected && !_wasConnected)
+        {
+            LogFound();
+        }
+        else if (_wasConnected && !isConnected)
+        {
+            LogLost(transport.JoinDescription);
+        }
+
+        _wasConnected = isConnected;
+    }
+
+    private void LogConnectFailure(string reason)
+    {
+        lock (_lock)
+        {
+            if (_retryLog.OnFailure(reason))
+            {
+                LogNotConnected(reason.ReplaceLineEndings(" ").TrimEnd('.'));
+            }
+        }
+    }
+
+    [LoggerMessage(2001, LogLevel.Debug, "A poll of {Endpoint} failed: {Reason}")]
+    private partial void LogPollFailed(string endpoint, string reason);
+
+    [LoggerMessage(2002, LogLevel.Warning, "Lost the connection to the cluster. Trying again: {Endpoints}.")]
+    private partial void LogLost(string endpoints);
+
+    [LoggerMessage(2003, LogLevel.Information, "The cluster answers.")]
+    private partial void LogFound();
+
+    [LoggerMessage(2011, LogLevel.Information, "Connected to {Node} at {Endpoint}.")]
+    private partial void LogConnected(string node, string endpoint);
+
+    [LoggerMessage(2012, LogLevel.Warning, "Cannot reach a node, trying again: {Reason}.")]
+    private partial void LogNotConnected(string reason);
+
+    [LoggerMessage(2013, LogLevel.Information, "Disconnected from {Endpoint}.")]
+    private partial void LogDisconnected(string endpoint);
+}

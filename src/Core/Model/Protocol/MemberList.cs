@@ -1,0 +1,55 @@
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>The reply to a gateway's poll: the members of the cluster, and the state of the responding node.</summary>
+/// <param name="Version">
+/// The version of the membership. It rises with each change, and begins anew only if the cluster metadata does.
+/// </param>
+/// <param name="Members">All nodes that are not declared dead. Names are unique.</param>
+/// <param name="Responder">The responding node.</param>
+[GenerateSerializer, Immutable, Alias("diststore.memberlist")]
+public sealed record MemberList(
+    [property: Id(0)] long Version,
+    [property: Id(1)] Member[] Members,
+    [property: Id(4)] ResponderState Responder
+)
+{
+    /// <summary>The time for which a node waits for a new view before it replies to a poll.</summary>
+    public static readonly TimeSpan PollWait = TimeSpan.FromMilliseconds(250);
+}
+
+/// <summary>A node of the cluster, in its current incarnation.</summary>
+/// <param name="Name">The node's name.</param>
+/// <param name="Incarnation">Identifies this start of the node. Differs after each restart.</param>
+/// <param name="IsLeaving">True while the node shuts down and completes the requests that it has received.</param>
+/// <param name="Endpoint">The node's <c>address:port</c> for gateways; null if the responder does not know it.</param>
+[GenerateSerializer, Immutable, Alias("diststore.member")]
+public sealed record Member(
+    [property: Id(0)] string Name,
+    [property: Id(1)] string Incarnation,
+    [property: Id(2)] bool IsLeaving,
+    [property: Id(3)] string? Endpoint
+);
+
+/// <summary>The state of a node, as it reports it to gateways.</summary>
+/// <param name="Id">The node.</param>
+/// <param name="HasStarted">False until the node has joined the cluster. Its silo answers earlier.</param>
+/// <param name="NotReadyReason">The reason why the node is not ready, or null.</param>
+/// <param name="View">The newest view that the node knows; null before the first election.</param>
+/// <param name="Availability">Tells whether writes can be acknowledged.</param>
+/// <param name="NodesWithTokens">The names of this node and of the primary, if they require access tokens.</param>
+[GenerateSerializer, Immutable, Alias("diststore.responderstate")]
+public sealed record ResponderState(
+    [property: Id(0)] MasterId Id,
+    [property: Id(1)] bool HasStarted,
+    [property: Id(2)] string? NotReadyReason,
+    [property: Id(3)] MasterView? View,
+    [property: Id(4)] Availability Availability,
+    [property: Id(5)] string[] NodesWithTokens
+)
+{
+    /// <summary>The epoch of the view; 0 without a view.</summary>
+    public long Epoch => View?.Epoch ?? 0;
+}

@@ -1,0 +1,213 @@
+using Diststore.Contracts;
+using Diststore.Core.Gateways;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Gateway;
+
+/// <summary>
+/// Turns the requests of operators, and those for one node's own entries, into grain calls. An administrative call
+/// throws <see cref="OperatorRefusedException"/> if the node refuses the operator's access token. Thread-safe.
+/// </summary>
+internal sealed partial class OperatorCalls(
+    NodePool<INodeGrain> nodes,
+    Router<INodeGrain> router,
+    CallLimiters limiters,
+    Func<GatewayStatus> ownStatus,
+    ILogger<OperatorCalls> logger
+) : INodeAccess, IClusterStats, IClusterEvents
+{
+    private const string NoReplyReason = "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
+
+    /// <inheritdoc/>
+    public string? NotReadyReason => nodes.NotReadyReason;
+
+    /// <inheritdoc/>
+    public Availability Availability => nodes.Availability;
+
+    /// <inheritdoc/>
+    public async ValueTask<ReadResult> GetLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    )
+    {
+        return await limiters.LocalReads.RunAsync(GetAsync, static () => CallLimiters.TooManyReads);
+
+        async Task<ReadResult> GetAsync()
+        {
+            CallResult<ReadResult> call = await ReadAsync(node, grain => grain.GetLocalAsync(key));
+            var failure = call.Outcome == CallOutcome.NoSuchNode ? ReadOutcome.UnknownNode : ReadOutcome.Unavailable;
+            return call.HasReply ? call.Reply : new(failure, Entry: null, Node: "", ReasonOf(call.Outcome, node));
+        }
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<WriteResult> PutLocalAsync(
+        string? node,
+        string key,
+        byte[] value,
+        string? contentType,
+        CancellationToken cancellationToken = default
+    ) =>
+        limiters.WriteAsync(Transaction.Of(new Write(key, value, contentType)), async () =>
+            router.ToWriteResult(await SendOnceAsync(node, grain => grain.PutLocalAsync(key, value, contentType)))
+        );
+
+    /// <inheritdoc/>
+    public async ValueTask<WriteResult> DeleteLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    ) => router.ToWriteResult(await SendOnceAsync(node, grain => grain.DeleteLocalAsync(key)));
+
+    /// <inheritdoc/>
+    public async ValueTask<KeysResult> GetKeysAsync(
+        string? node,
+        string? after,
+        CancellationToken cancellationToken = default
+    )
+    {
+        CallResult<KeysResult> call = await ReadAsync(
+            node,
+            grain => grain.GetKeysAsync(after),
+            isFinal: static page => page.Outcome == KeysOutcome.Page
+        );
+        var failure = call.Outcome == CallOutcome.NoSuchNode ? KeysOutcome.UnknownNode : KeysOutcome.Unavailable;
+        return call.Reply ?? new KeysResult(failure, Keys: [], Next: null, Node: "", ReasonOf(call.Outcome, node));
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default)
+    {
+        CallResult<BackupStart> call = await router.ReadAsync(
+            Destination.AnyNode,
+            static grain => grain.StartBackupOfAMasterAsync(),
+            isFinal: static start => start.Outcome != BackupOutcome.Unavailable
+        );
+        return call.Reply ?? new BackupStart(BackupOutcome.Unavailable, Node: "", Id: Guid.Empty);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<BackupPart> ReadBackupAsync(
+        string node,
+        Guid id,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var call = await router.CallNamedAsync(node, grain => grain.ReadBackupAsync(id));
+        return call.Reply ?? new BackupPart(Bytes: null);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask EndBackupAsync(string node, Guid id) =>
+        await router.CallNamedAsync(node, grain => grain.EndBackupAsync(id));
+
+    /// <inheritdoc/>
+    public async Task<ClusterStats> GetStatsAsync()
+    {
+        var call = await router.ReadAsync(Destination.AnyNode, static grain => grain.GetStatsAsync());
+        ClusterStats stats = call.Reply ?? new ClusterStats(Node: "", Members: []);
+
+        // The nodes know this gateway only as of its last report.
+        return stats with
+        {
+            Gateways = [ownStatus(), .. stats.Gateways ?? []],
+        };
+    }
+
+    /// <inheritdoc/>
+    public async Task<HotKeys> GetHotKeysAsync()
+    {
+        var call = await router.ReadAsync(Destination.AnyNode, static grain => grain.GetHotKeysAsync());
+        return call.Reply ?? new HotKeys(Node: "", RequestsPerSecond: 0, Keys: [], Ranks: []);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
+    {
+        var call = await router.ReadAsync(Destination.AnyNode, grain => grain.GetEventsAsync(limit));
+        return call.Reply ?? new EventList(Node: "", Events: []);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
+    {
+        var call = await router.ReadAsync(Destination.AnyNode, static grain => grain.GetStatusAsync());
+        return call.Reply ?? new ClusterStatus(Masters: null, Nodes: [], Node: "", Availability);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default) =>
+        node is null
+            ? new RoleResult(RoleOutcome.Refused, Node: "", "a gateway has no role; name the node with ?node=NAME")
+            : await ChangeRoleAsync(node, static grain => grain.StepDownAsync());
+
+    /// <inheritdoc/>
+    public ValueTask<RoleResult> ForceElectionAsync(
+        string node,
+        bool acceptsDataLoss,
+        CancellationToken cancellationToken = default
+    ) => ChangeRoleAsync(node: null, grain => grain.ForceElectionAsync(node, acceptsDataLoss));
+
+    /// <inheritdoc/>
+    public ValueTask<RoleResult> StartMaintenanceAsync(
+        string node,
+        TimeSpan time,
+        CancellationToken cancellationToken = default
+    ) => ChangeRoleAsync(node: null, grain => grain.MaintainAsync(node, time));
+
+    /// <inheritdoc/>
+    public async ValueTask ReportAsync(OperatorRequest request)
+    {
+        try
+        {
+            await router.SendOnceAsync(Destination.AnyNode, async grain =>
+            {
+                await grain.ReportAsync(request);
+                return true;
+            });
+        }
+        catch (OperatorRefusedException exception)
+        {
+            // The operator's request has already been carried out, so only its event is lost.
+            LogNotRecorded(exception.Message);
+        }
+    }
+
+    // In the methods below, a node of null means any node.
+    private ValueTask<CallResult<T>> ReadAsync<T>(
+        string? node,
+        Func<INodeGrain, Task<T>> call,
+        Func<T, bool>? isFinal = null
+    ) => node is null ? router.ReadAsync(Destination.AnyNode, call, isFinal) : router.CallNamedAsync(node, call);
+
+    private ValueTask<CallResult<T>> SendOnceAsync<T>(string? node, Func<INodeGrain, Task<T>> call) =>
+        node is null ? router.SendOnceAsync(Destination.AnyNode, call) : router.CallNamedAsync(node, call);
+
+    private async ValueTask<RoleResult> ChangeRoleAsync(string? node, Func<INodeGrain, Task<RoleResult>> change)
+    {
+        CallResult<RoleResult> call = await SendOnceAsync(node, change);
+        return call.Outcome switch
+        {
+            CallOutcome.Replied => call.Reply!,
+            CallOutcome.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, Node: ""),
+            CallOutcome.NoReply => new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyReason),
+            _ => new RoleResult(RoleOutcome.Unavailable, Node: "", router.NoAnswerReason),
+        };
+    }
+
+    private string ReasonOf(CallOutcome failure, string? node) =>
+        failure switch
+        {
+            CallOutcome.NoSuchNode => $"there is no live node named {node}",
+            CallOutcome.NoReply => "the node does not answer",
+            _ => router.NoAnswerReason,
+        };
+
+    [LoggerMessage(2021, LogLevel.Debug, "No node has recorded an operator's request: {Reason}")]
+    private partial void LogNotRecorded(string reason);
+}

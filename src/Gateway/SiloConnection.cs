@@ -1,0 +1,111 @@
+using System.Net;
+using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Gateways;
+using Diststore.Core.Model.Protocol;
+using Microsoft.AspNetCore.Connections;
+using Orleans.Configuration;
+
+namespace Diststore.Gateway;
+
+/// <summary>
+/// An Orleans client that knows only one silo, and makes only one connection to it. A client that knows several silos
+/// binds each grain to any of them, and keeps that binding even if the silo freezes. Thread-safe.
+/// </summary>
+internal sealed class SiloConnection : INodeConnection<INodeGrain>
+{
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
+
+    // Limits an attempt to connect, with its handshake. Orleans' default is 5 s.
+    private static readonly TimeSpan OpenTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly CancellationTokenSource _lost = new();
+    private readonly IHost _host;
+    private ConnectionContext? _socket;
+
+    /// <param name="endpoint">The silo's endpoint for gateways.</param>
+    /// <param name="configure">Adds the settings that all clients share.</param>
+    /// <param name="onRetry">Receives the failure of each attempt to connect that is repeated.</param>
+    public SiloConnection(IPEndPoint endpoint, Action<IClientBuilder> configure, Action<Exception> onRetry)
+    {
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(settings: null);
+        builder.UseOrleansClient(client =>
+        {
+            client.UseStaticClustering(endpoint);
+            client.Configure<ConnectionOptions>(static options =>
+            {
+                options.ConnectionRetryDelay = TimeSpan.Zero; // ShouldRetryAsync pauses
+                options.OpenConnectionTimeout = OpenTimeout;
+            });
+            client.Configure<ClientConnectionOptions>(options =>
+                options.ConfigureConnection(connection => connection.Use(next => socket => ServeAsync(socket, next)))
+            );
+            client.UseConnectionRetryFilter((exception, stop) => ShouldRetryAsync(exception, onRetry, stop));
+            configure(client);
+        });
+        _host = builder.Build();
+    }
+
+    public CancellationToken Lost => _lost.Token;
+
+    private IClusterClient Grains => _host.Services.GetRequiredService<IClusterClient>();
+
+    /// <summary>Tries until the endpoint accepts a connection. Throws if no silo of this cluster answers there.</summary>
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        Task start = _host.StartAsync(cancellationToken);
+        while (Volatile.Read(ref _socket) is null && !start.IsCompleted)
+        {
+            await start.WaitAsync(OpenTimeout, CancellationToken.None).IgnoreFailure();
+        }
+
+        // Orleans would wait without end for the first reply of a silo that has accepted the connection.
+        await start.WaitAsync(OpenTimeout, cancellationToken);
+    }
+
+    public Task<MemberList> PollAsync(long knownEpoch) =>
+        Grains.GetGrain<IMembersGrain>(primaryKey: 0).PollAsync(knownEpoch);
+
+    public INodeGrain GetNode(string name) => Grains.GetGrain<INodeGrain>(name);
+
+    public async ValueTask DisposeAsync()
+    {
+        // An orderly close would wait until a frozen silo has read what was sent.
+        Volatile.Read(ref _socket)?.Abort();
+        using (_host)
+        {
+            await _host.StopAsync(OpenTimeout);
+        }
+    }
+
+    // A new client costs about 0.1 s of processor time, so this one tries again while no socket has been opened.
+    private async Task<bool> ShouldRetryAsync(Exception exception, Action<Exception> onRetry, CancellationToken stop)
+    {
+        if (Volatile.Read(ref _socket) is not null)
+        {
+            return false;
+        }
+
+        onRetry(exception);
+        await Task.Delay(RetryPause, stop);
+        return true;
+    }
+
+    private async Task ServeAsync(ConnectionContext socket, ConnectionDelegate next)
+    {
+        // On a second connection, Orleans would send calls that the gateway has given up, perhaps to another node.
+        if (Interlocked.CompareExchange(ref _socket, socket, comparand: null) is not null)
+        {
+            throw new ConnectionAbortedException("the connection to the node was lost");
+        }
+
+        try
+        {
+            await next(socket);
+        }
+        finally
+        {
+            await _lost.CancelAsync();
+        }
+    }
+}
