@@ -16,6 +16,7 @@ public sealed partial class RunbookTests
         "first-cluster",
         "move-from-redis",
         "grow",
+        "connect-programs",
         "replace-a-dead-machine",
         "rotate-secrets",
         "back-up-and-restore",
@@ -56,6 +57,7 @@ public sealed partial class RunbookTests
         Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
         Skip.If(Programs.Find("dpkg-deb") is null, "the runbooks are for Debian");
         Skip.If(Programs.Find("redis-server") is null, "redis-server is not installed");
+        Skip.If(Programs.Find("haproxy") is null, "haproxy is not installed");
         using var directory = new TempDirectory();
         string steps = Directory.CreateDirectory(Path.Combine(directory.Path, "steps")).FullName;
         var shown = new List<(string Step, Block Block)>();

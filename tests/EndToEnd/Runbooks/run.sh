@@ -14,9 +14,12 @@ for private in /run/netns /mnt; do mount -t tmpfs runbooks "$private"; done
 work=/mnt base=/
 # shellcheck source=packaging/machines.sh
 . "$root/packaging/machines.sh"
+# shellcheck source=tests/EndToEnd/Runbooks/gateways.sh
+. "$root/tests/EndToEnd/Runbooks/gateways.sh"
 # Everything else ends with the namespaces.
 trap '(($? == 0)) || tail -n 12 "$work"/*/var/log/diststore/*.log' EXIT
 address=([hub]=10.0.0.1 [a]=10.0.0.11 [b]=10.0.0.12 [c]=10.0.0.13)
+address+=([web]=10.0.0.21 [proxy]=10.0.0.30 [gw1]=10.0.0.31 [gw2]=10.0.0.32)
 
 # on NAME COMMAND...: as in machines.sh, but the machine has a host name of its own, which is the name of its node.
 on() { nsenter --net="/run/netns/$id-$1" --uts="$work/names/$1" chroot "$work/$1" "${clean[@]}" "${@:2}"; }
@@ -32,8 +35,7 @@ make_package() {
   install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
   install -m 755 "$debian/planned-restart" "$lib/planned-restart"
   for project in diststore diststored diststore-gateway; do ln -s "../lib/diststore/$project" "$stage/usr/bin/$project"; done
-  cp "$debian/diststore.json" "$stage/etc/diststore"
-  echo '{}' >"$stage/etc/diststore/gateway.json"
+  cp "$debian"/{diststore,gateway}.json "$stage/etc/diststore"
   sed 's/@NAME@/diststored/; s/@DESCRIPTION@/Diststore node/; s/@CONFIG@/diststore.json/' "$debian/init" >"$stage/etc/init.d/diststored"
   sed 's/@NAME@/diststore-gateway/; s/@DESCRIPTION@/Diststore gateway/; s/@CONFIG@/gateway.json/' "$debian/init" >"$stage/etc/init.d/diststore-gateway"
   install -m 755 "$debian"/{postinst,prerm,postrm} "$stage/DEBIAN"
@@ -188,6 +190,7 @@ terminal=(TERM=dumb NO_COLOR=1 DOTNET_gcServer=0 DOTNET_TieredPGO=0
 make_package
 make_hub
 for name in a b c; do boot "$name"; done
+gateway_steps=("$steps"/*.connect-programs.*)
 page=
 for step in "$steps"/*; do
   IFS=. read -r _ next name <<<"${step##*/}"
@@ -198,6 +201,7 @@ for step in "$steps"/*; do
     case $page in
       move-from-redis) start_redis ;;
       grow) stop_redis ;;
+      connect-programs) for new in web proxy gw1 gw2; do boot "$new"; done ;;
       replace-a-dead-machine) lose b ;;
       rotate-secrets) add_certificate ;;
       back-up-and-restore) add_collection ;;
@@ -221,4 +225,8 @@ for step in "$steps"/*; do
   began=$SECONDS
   on "$name" "${terminal[@]}" </dev/null >"$step.out" 2>&1 || { tail -n 20 "$step.out"; fail "${step##*/}"; }
   echo "${step##*/}: $((SECONDS - began)) s"
+  if [[ $step == "${gateway_steps[-1]}" ]]; then
+    test_gateway_failures
+    stop_gateways
+  fi
 done

@@ -1,0 +1,74 @@
+# shellcheck shell=bash disable=SC2154
+# Sourced by run.sh. Tests the gateways and the HAProxy of docs/runbooks/connect-programs.md, with clients on web.
+
+silence=55 # seconds; Debian's own haproxy.cfg closes a silent connection after 50
+failover=15 # seconds; the page says about five, and a busy machine needs more
+
+shop_token() { cat "$work/web/etc/diststore/secrets/shop-token"; }
+
+# proxy_redis SECONDS ARGUMENT... and proxy_http SECONDS PATH OPTION...: send a request through HAProxy, with a timeout.
+proxy_redis() { on web REDISCLI_AUTH="$(shop_token)" timeout "$1" redis-cli -e -h "${address[proxy]}" "${@:2}"; }
+proxy_http() { on web curl -fsN -m "$1" --oauth2-bearer "$(shop_token)" "http://${address[proxy]}:8080$2" "${@:3}"; }
+
+proxy_writes() { proxy_redis 1 set route redis >/dev/null && proxy_http 1 /v1/kv/route -X PUT -d http >/dev/null; }
+has_redis_clients() { [[ $(on "$1" ss -Htn state established 'sport = 6379') ]]; }
+has_blocked_worker() { [[ $(proxy_redis 5 info clients) == *blocked_clients:1* ]]; }
+has_ended() { ! kill -0 "$1" 2>/dev/null; }
+
+# start_waiters: starts a subscriber, a blocked worker and a watcher. Each ends when its connection closes.
+start_waiters() {
+  rm -f "$work"/{subscriber,worker,watcher}
+  proxy_redis 300 subscribe news &>"$work/subscriber" &
+  waiters=($!)
+  proxy_redis 300 -r -1 blpop queue 0 &>"$work/worker" &
+  waiters+=($!)
+  proxy_http 300 /v1/changes &>"$work/watcher" &
+  waiters+=($!)
+  until_ok 20 "the subscriber begins" grep -qs news "$work/subscriber"
+  until_ok 20 "the worker blocks" has_blocked_worker
+  until_ok 20 "the watcher begins" test -s "$work/watcher"
+}
+
+# reach_waiters WORD: sends a word to each waiter, and fails unless it arrives.
+reach_waiters() {
+  local waiter
+  proxy_redis 10 publish news "$1" >/dev/null
+  proxy_redis 10 rpush queue "$1" >/dev/null
+  proxy_redis 10 set "$1" 1 ex 5 >/dev/null
+  for waiter in subscriber worker watcher; do until_ok 20 "the $waiter gets $1" grep -q "$1" "$work/$waiter"; done
+}
+
+# fail_gateway NAME SIGNAL: signals the waiters' gateway. Their connections must close, and new ones must work.
+fail_gateway() {
+  local began=$SECONDS waiter
+  has_redis_clients "$1" || fail "$1 has no clients"
+  kill "-$2" "$(<"$work/$1/run/diststore-gateway.pid")"
+  for waiter in "${waiters[@]}"; do until_ok $failover "a connection closes after SIG$2" has_ended "$waiter"; done
+  until_ok $failover "writes after SIG$2" proxy_writes
+  echo "programs go on $((SECONDS - began)) s after SIG$2 to $1"
+  start_waiters
+  reach_waiters "after-$2"
+}
+
+test_gateway_failures() {
+  local first=gw1 second=gw2
+  start_waiters
+  has_redis_clients gw1 || first=gw2 second=gw1
+  fail_gateway $first STOP
+  kill -CONT "$(<"$work/$first/run/diststore-gateway.pid")"
+
+  # The time itself is under test. Meanwhile HAProxy finds that the first gateway is back.
+  sleep $silence
+  has_blocked_worker || fail "the silent worker was disconnected, or a new connection went to another gateway"
+  reach_waiters after-silence
+  fail_gateway $second KILL
+  on $second service diststore-gateway start
+}
+
+# stop_gateways: leaves the cluster as it was before the page, because the next pages have no commands for gateways.
+stop_gateways() {
+  local gateway
+  proxy_redis 10 del route >/dev/null
+  on proxy service haproxy stop
+  for gateway in web gw1 gw2; do on $gateway service diststore-gateway stop; done
+}
