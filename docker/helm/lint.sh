@@ -5,7 +5,8 @@ chart=$(dirname "${BASH_SOURCE[0]}")/diststore
 fail() { echo "FAILED: $*" >&2; exit 1; }
 
 helm lint --strict "$chart"
-options=serviceMonitor.enabled=true,prometheusRule.enabled=true,networkPolicy.enabled=true,backup.claim=own,existingSecret=own
+options=serviceMonitor.enabled=true,prometheusRule.enabled=true,networkPolicy.enabled=true
+options+=,backup.claim=own,existingSecret=own,gateways.replicas=2
 helm lint --strict "$chart" --values "$chart/values-trial.yaml" --set "$options"
 helm lint --strict "$chart" --set "$options,restoring=true"
 
@@ -15,6 +16,16 @@ for part in 'kind: '{ServiceMonitor,PrometheusRule,NetworkPolicy,CronJob} 'alert
 done
 [[ $manifests != *'kind: Secret'* ]] || fail "the chart generates a Secret beside the existing one"
 
-for wrong in replicas=2 replica=3 settings.Cluster:Join=other; do
+[[ $(helm template diststore "$chart") != *diststore-gateway* ]] || fail "the chart has gateways by default"
+gateways=$(helm template diststore "$chart" --show-only templates/gateways.yaml --set "$options" \
+  --set settings.Https:CertificateFile=/tls/tls.crt,settings.Data:MaxBytes=1GiB,settings.Masters:MinInSync=2)
+for part in 'kind: '{Deployment,Service,PodDisruptionBudget} Diststore__Https__CertificateFile 'port: 8443'; do
+  [[ $gateways == *"$part"* ]] || fail "the gateways lack $part"
+done
+for part in Diststore__{Data,Masters}__ 'component: node'; do
+  [[ $gateways != *"$part"* ]] || fail "the gateways have $part, which is for nodes"
+done
+
+for wrong in replicas=2 replica=3 gateways.replicas=-1 gateways.replica=2 settings.Cluster:Join=other; do
   [[ $(helm template diststore "$chart" --set "$wrong" 2>&1) == Error:*schema* ]] || fail "the schema allows $wrong"
 done

@@ -8,6 +8,13 @@ resources:
     memory: 384Mi
   limits:
     memory: 768Mi
+gateways:
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+    limits:
+      memory: 512Mi
 settings:
   Data:CacheBytes: 32MiB
   LocalCache:MaxBytes: 32MiB

@@ -15,7 +15,7 @@ existingSecret: ""
 settings: {}
 # Further environment variables, as in a container's spec.
 env: []
-# Further volumes of the nodes, as in a pod's spec. For example, for TLS:
+# Further volumes of the nodes and gateways, as in a pod's spec. For example, for TLS:
 #   volumes: [{name: tls, secret: {secretName: my-certificate, defaultMode: 0440}}]
 #   volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
 #   settings: {"Https:CertificateFile": /tls/tls.crt, "Https:KeyFile": /tls/tls.key}
@@ -46,6 +46,16 @@ service:
   type: ClusterIP
   annotations: {}
 
+# Gateways serve clients without a store, behind a Service of their own. README.md says which other values they share.
+gateways:
+  replicas: 0
+  resources:
+    requests:
+      cpu: 250m
+      memory: 1Gi
+    limits:
+      memory: 1Gi
+
 backup:
   # The name of a volume claim, such as that of ../backups.yaml. Empty: no backups.
   claim: ""
@@ -55,7 +65,7 @@ backup:
 # Replaces the nodes with a pod for a restore. README.md has the steps.
 restoring: false
 
-# Only this release's pods reach the ports between nodes.
+# Only this release's pods reach the ports between nodes. A sidecar needs the label that README.md shows.
 networkPolicy:
   enabled: false
   # Who reaches HTTP and Redis, as in "from" of a NetworkPolicy. Include Prometheus. Default: this namespace.
@@ -73,6 +83,6 @@ prometheusRule:
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
-# Empty: the pods spread over zones where possible.
+# Empty: the nodes spread over zones where possible.
 topologySpreadConstraints: []
 priorityClassName: ""

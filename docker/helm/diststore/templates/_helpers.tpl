@@ -17,6 +17,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end }}
 
+{{- define "diststore.gatewaySelector" -}}
+{{ include "diststore.release" . }}
+app.kubernetes.io/component: gateway
+{{- end }}
+
 {{- define "diststore.labels" -}}
 {{ include "diststore.release" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -51,6 +56,17 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+{{- end }}
+
+{{/* The variables of the values "settings" and "env". */}}
+{{- define "diststore.configuredEnv" -}}
+{{- range $setting, $value := .Values.settings }}
+- name: Diststore__{{ replace ":" "__" $setting }}
+  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+{{- end }}
+{{- with .Values.env }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{/* The variables of a container that runs the command line against the Service. */}}

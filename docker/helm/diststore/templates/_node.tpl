@@ -36,13 +36,7 @@
 - name: Diststore__Data__MaxBytes
   value: {{ include "diststore.quota" . | quote }}
 {{- end }}
-{{- range $setting, $value := .Values.settings }}
-- name: Diststore__{{ replace ":" "__" $setting }}
-  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
-{{- end }}
-{{- with .Values.env }}
-{{ toYaml . }}
-{{- end }}
+{{- include "diststore.configuredEnv" . }}
 {{- end }}
 
 {{/* 40 % of storage.size, in bytes. */}}

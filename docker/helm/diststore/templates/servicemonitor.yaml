@@ -9,9 +9,10 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # Selects the headless Service, which also lists the pods that are not ready.
+  # Selects the headless Service, which also lists the pods that are not ready, and the gateways' Service.
   selector:
-    matchLabels: {{- include "diststore.selector" . | nindent 6 }}
+    matchLabels: {{- include "diststore.release" . | nindent 6 }}
+    matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [node, gateway]}]
   endpoints:
     - port: http
       interval: {{ .Values.serviceMonitor.interval }}

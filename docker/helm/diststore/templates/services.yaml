@@ -22,7 +22,7 @@ spec:
     - {name: redis, port: 6379, targetPort: redis}
     - {name: redis-cache, port: 6380, targetPort: redis-cache}
 ---
-# Lists every pod, for the StatefulSet and for Prometheus.
+# Lists every pod, for the StatefulSet, the gateways and Prometheus.
 apiVersion: v1
 kind: Service
 metadata:
