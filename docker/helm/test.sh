@@ -12,11 +12,13 @@
 #   drain        cordons the primary's machine, and evicts the pod from it
 #   scale        goes to five pods, makes the two new ones the masters, and goes back to three
 #   all-pods     deletes all pods, and prints the time from the last start to the first write
-#   tls          mounts a certificate, and uses the port for HTTPS
+#   gateways     adds the gateways and the sidecar of the chart's README.md, and counts through them while the gateways
+#                restart, and while the primary's pod is deleted twice. No write may fail, be lost or count twice.
+#   tls          mounts a certificate, and uses the port for HTTPS of the nodes and of a gateway
 #   restore      makes a backup, deletes the nodes' volumes, and restores it, by the commands of the chart's README.md
 set -euo pipefail
 here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
-all_steps=(test forward primary upgrade secret drain scale all-pods tls restore)
+all_steps=(test forward primary upgrade secret drain scale all-pods gateways tls restore)
 (($#)) || set -- "${all_steps[@]}"
 for step in "$@"; do
   [[ " ${all_steps[*]} " == *" $step "* ]] || { echo "usage: docker/helm/test.sh [${all_steps[*]}]" >&2; exit 2; }
@@ -37,6 +39,8 @@ cleanup() {
   if ((status)); then
     k get pods --output wide
     k logs --selector "$selector" --prefix --tail 40
+    k logs --selector app.kubernetes.io/component=gateway --all-containers --prefix --tail 40
+    k logs --selector diststore/gateway-of --container gateway --prefix --tail 40
   fi
   [[ -z $forwarder ]] || kill "$forwarder"
   [[ -z $cordoned ]] || kubectl uncordon "$cordoned"
@@ -127,6 +131,9 @@ has_all_jobs() {
   [[ ! -s $work/lost ]] || { echo "$(wc -l <"$work/lost") are lost, such as $(head -5 "$work/lost" | xargs)"; return 1; }
 }
 
+# Reads lines whose third word is a time, and prints the longest pause between two of them, in seconds.
+longest_pause() { awk 'NR > 1 && $3 - last > max { max = $3 - last } { last = $3 } END { printf "%.2f", max }'; }
+
 # Checks all jobs so far, and prints the longest pause between two jobs since the last check.
 checked=1
 check_jobs() {
@@ -134,8 +141,7 @@ check_jobs() {
   jobs_flow
   acknowledged >"$work/acknowledged"
   wait_for "all acknowledged jobs" has_all_jobs
-  pause=$(tail -n "+$checked" "$work/acknowledged" |
-    awk 'NR > 1 && $3 - last > max { max = $3 - last } { last = $3 } END { printf "%.1f", max }')
+  pause=$(tail -n "+$checked" "$work/acknowledged" | longest_pause)
   checked=$(wc -l <"$work/acknowledged")
   echo "$checked jobs acknowledged, none lost, $(sort "$work/ran" | uniq -d | wc -l) ran twice; longest pause $pause s"
 }
@@ -248,13 +254,78 @@ step_all-pods() {
     printf "The first write came %.1f s after the start of the last pod. The target is 15 s.\n", $3 - start }'
 }
 
+in_application() { k exec deployment/web --container web "$@"; }
+
+# The process of each running counter, by its key.
+declare -A counters
+
+start_counter() { # PROTOCOL HOST KEY
+  in_application --stdin -- bash -s "$@" <"$here/counter.sh" >"$work/$3" 2>&1 &
+  counters[$3]=$!
+  wait_for "the first writes of $3" grep '^counted 20 ' "$work/$3"
+}
+
+# Stops all counters, and compares their replies with the stored numbers.
+check_counters() {
+  local key count stored failures pause wrong=''
+  for key in "${!counters[@]}"; do
+    in_application -- touch "/dev/shm/$key"
+    wait "${counters[$key]}" || echo "failed: the counter ended with an error" >>"$work/$key"
+    count=$(grep -c '^counted ' "$work/$key")
+    failures=$(grep -c '^failed' "$work/$key" || true)
+    pause=$(grep '^counted ' "$work/$key" | longest_pause)
+    stored=$(cli get "$key")
+    echo "$key: $count writes acknowledged, $stored stored, $failures wrong replies; longest pause $pause s"
+    if grep -m 5 '^failed' "$work/$key" || ((stored != count)); then wrong+=" $key"; fi
+  done
+  counters=()
+  [[ -z $wrong ]] || fail "writes failed, were lost or counted twice:$wrong"
+}
+
+check_no_cluster_key() { # DEPLOYMENT
+  local visible
+  visible=$(k exec "deployment/$1" --container gateway -- \
+    bash -c 'env; grep -rhs "" /etc/diststore /secrets /cluster-key /dev/shm; true')
+  [[ $visible == *"gateway:$1"* ]] || fail "$1 has no gateway key"
+  [[ $visible != *"$(secret .cluster-key | base64 -d)"* ]] || fail "$1 can read the cluster key"
+}
+
+step_gateways() {
+  follow_guide Gateways >/dev/null
+  follow_guide 'A gateway as a sidecar'
+  awk '/^```/ { inside = /yaml/; next } inside' "$here/diststore/README.md" |
+    sed "s|registry.example.org/diststore:.*|$image|" | k apply --filename -
+  k rollout status deployment/web --timeout 5m >/dev/null
+  check_no_cluster_key diststore-gateway
+  check_no_cluster_key web
+
+  # Only HTTP, because a gateway that stops closes the connections of its Redis clients.
+  start_counter http diststore-gateway restart-http
+  k get pods --selector app.kubernetes.io/component=gateway --output name >"$work/pods"
+  k rollout restart deployment/diststore-gateway
+  xargs kubectl --namespace "$namespace" wait --for delete --timeout 5m <"$work/pods" >/dev/null
+  check_counters
+
+  start_counter redis diststore-gateway service-redis
+  start_counter http diststore-gateway service-http
+  start_counter redis 127.0.0.1 sidecar-redis
+  # At the second deletion, one node has another address than at the gateways' start.
+  for _ in 1 2; do
+    step_primary
+    healthy 3
+  done
+  check_counters
+  k delete deployment web >/dev/null
+}
+
 step_tls() {
-  openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=diststore -addext subjectAltName=DNS:diststore \
-    -keyout "$work/tls.key" -out "$work/tls.crt" 2>/dev/null
+  openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=diststore -keyout "$work/tls.key" -out "$work/tls.crt" \
+    -addext subjectAltName=DNS:diststore,DNS:diststore-gateway 2>/dev/null
   k create secret tls my-certificate --cert "$work/tls.crt" --key "$work/tls.key" >/dev/null
   sed -n 's/^#   //p' "$here/diststore/values.yaml" >"$work/tls.yaml" # the example there
-  release --values "$work/tls.yaml"
+  release --values "$work/tls.yaml" --set gateways.replicas=1 --wait --timeout 10m
   k exec diststore-0 -- diststore check --wait 1m --url https://diststore:8444 --ca-file /tls/tls.crt
+  k exec diststore-0 -- diststore check --wait 1m --url https://diststore-gateway:8443 --ca-file /tls/tls.crt
 }
 
 # Runs the commands of the chart's README.md that follow a heading, in this script's namespace.
