@@ -55,9 +55,6 @@ internal static class GatewayHostFactory
         services.AddSingleton<Router<INodeGrain>>();
         services.AddSingleton<CallLimiters>();
         services.AddSingleton<StatsReporter>();
-        services.AddSingleton<Func<GatewayStatus>>(static provider =>
-            () => provider.GetRequiredService<StatsReporter>().Status
-        );
         services.AddSingleton<ClusterDiststore>();
         services.AddSingleton<OperatorCalls>();
         services.AddSingleton<IDiststore>(GetStore);

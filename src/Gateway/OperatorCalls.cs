@@ -16,7 +16,7 @@ internal sealed partial class OperatorCalls(
     NodePool<INodeGrain> nodes,
     Router<INodeGrain> router,
     CallLimiters limiters,
-    Func<GatewayStatus> ownStatus,
+    StatsReporter reporter,
     ILogger<OperatorCalls> logger
 ) : INodeAccess, IClusterStats, IClusterEvents
 {
@@ -115,7 +115,7 @@ internal sealed partial class OperatorCalls(
         // The nodes know this gateway only as of its last report.
         return stats with
         {
-            Gateways = [ownStatus(), .. stats.Gateways ?? []],
+            Gateways = [reporter.Status, .. stats.Gateways ?? []],
         };
     }
 

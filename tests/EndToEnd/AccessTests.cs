@@ -105,19 +105,30 @@ public sealed class AccessTests : IDisposable
         Assert.Contains(Reason, await wire.AskAsync("GET k"), StringComparison.Ordinal);
         Assert.Contains(Reason, await wire.AskAsync("PING"), StringComparison.Ordinal);
         await WaitForLineAsync(gateway, Reason);
+        await WaitForWarningOfCheckAsync(gateway, _ports[0], "--token-file", WriteAdminToken());
     }
 
     [Fact, Trait("Category", "long")]
     public async Task A_gateway_that_may_be_open_warns_if_the_nodes_have_access_tokens()
     {
         using ChildProcess gateway = StartGateway("--Diststore:Security:AllowOpenGateway=true");
-        await WaitForLineAsync(gateway, "it requires no access token, but these nodes do: guarded.");
-        await Eventually.TrueAsync(
+        await WaitForLineAsync(gateway, "it requires no access token, but nodes do.");
+        await WaitForWarningOfCheckAsync(gateway, _ports[4]);
+
+        // The gateway lets everyone pass, but nodes check the access tokens of operators themselves.
+        using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
+        Answer refused = await http.SendAsync(HttpMethod.Post, "/v1/cluster/step-down?node=guarded");
+        Assert.Equal(403, refused.Status);
+        Assert.Contains("the nodes do not accept this access token", refused.Text, StringComparison.Ordinal);
+    }
+
+    private Task WaitForWarningOfCheckAsync(ChildProcess gateway, int port, params string[] arguments) =>
+        Eventually.TrueAsync(
             async () =>
             {
                 (int code, string said) = await ChildProcess.RunAsync(
                     _directory.Path,
-                    [.. Programs.Cli, "check", "--masters", "1", "--url", $"http://127.0.0.1:{_ports[4]}"]
+                    [.. Programs.Cli, "check", "--masters", "1", "--url", $"http://127.0.0.1:{port}", .. arguments]
                 );
                 return
                     code == 1
@@ -132,11 +143,11 @@ public sealed class AccessTests : IDisposable
             () => gateway.Tail()
         );
 
-        // The gateway lets everyone pass, but nodes check the access tokens of operators themselves.
-        using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
-        Answer refused = await http.SendAsync(HttpMethod.Post, "/v1/cluster/step-down?node=guarded");
-        Assert.Equal(403, refused.Status);
-        Assert.Contains("the nodes do not accept this access token", refused.Text, StringComparison.Ordinal);
+    private string WriteAdminToken()
+    {
+        string file = Path.Combine(_directory.Path, "admin-token");
+        File.WriteAllText(file, AccessMatrix.Admin);
+        return file;
     }
 
     private ChildProcess StartGateway(params string[] arguments) =>

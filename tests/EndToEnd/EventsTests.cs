@@ -58,6 +58,47 @@ public sealed class EventsTests
         }
     }
 
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Every_node_lists_a_gateway_and_only_a_silent_one_is_lost()
+    {
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        using var directory = new TempDirectory();
+        using GatewayProcess orderly = await cluster.StartGatewayAsync("Node:Name=orderly");
+        await WaitForGatewaysAsync("orderly");
+        orderly.Process.Terminate();
+        Assert.Equal(0, await orderly.Process.WaitForExitAsync(Eventually.Timeout));
+
+        using GatewayProcess frozen = await cluster.StartGatewayAsync("Node:Name=frozen");
+        await WaitForGatewaysAsync("frozen");
+        frozen.Process.Pause();
+        await WaitForAsync(cluster, cluster[1].Http, "gateway-lost", "The gateway frozen is lost");
+        await WaitForGatewaysAsync();
+
+        frozen.Process.Resume();
+        await WaitForGatewaysAsync("frozen");
+        string events = (await cluster[1].Http.FetchAsync("/v1/events?limit=1000")).Text;
+        Assert.Equal(1, events.AsSpan().Count("\"gateway-lost\""));
+
+        async Task WaitForGatewaysAsync(params string[] names)
+        {
+            foreach (SiloProcess node in cluster.Nodes)
+            {
+                await Eventually.TrueAsync($"{node.Name} lists [{string.Join(' ', names)}]", async () =>
+                {
+                    (int code, string lines) = await ChildProcess.RunAsync(
+                        directory.Path,
+                        [.. Programs.Cli, "cluster", "-o", "plain", "--url", node.Http.Url]
+                    );
+                    var rows = lines.Split('\n').Select(static line => line.Split('\t'));
+                    return code == 0
+                        && rows.Where(row => row is [_, "gateway", "up", ..])
+                            .Select(row => row[0])
+                            .SequenceEqual(names);
+                });
+            }
+        }
+    }
+
     // Returns the event as JSON.
     private static Task<string> WaitForAsync(ProcessCluster cluster, HttpApi http, string kind, string words) =>
         Eventually.GetAsync<string>(

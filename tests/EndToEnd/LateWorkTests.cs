@@ -24,14 +24,17 @@ public sealed class LateWorkTests(ITestOutputHelper output)
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
-        SiloProcess paused = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
+        SiloProcess paused = cluster[view.Primary!];
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={_port}");
         Wire[] clients = await Task.WhenAll(
             Enumerable.Range(0, 12).Select(_ => Wire.ConnectAsync(_port, IPAddress.Loopback))
         );
-        await Task.WhenAll(clients.Select((client, i) => client.AskAsync($"SET k{i} first"))); // connects to all nodes
+        await Task.WhenAll(clients.Select((client, i) => client.AskAsync($"SET k{i} first")));
+        await Eventually.TrueAsync("writes go to the primary", async () =>
+            (await gateway.Http.PutAsync("direct", "1")).Node == paused.Name
+        );
 
-        // The gateway calls the nodes in turn, so some first attempts wait in the socket of the paused one.
+        // The first attempts wait in the socket of the paused node.
         paused.Process.Pause();
         await Task.WhenAll(clients.Select((client, i) => client.SendAsync($"SET k{i} old", $"INCR n{i}")));
         foreach ((int i, Wire client) in clients.Index())
@@ -44,7 +47,7 @@ public sealed class LateWorkTests(ITestOutputHelper output)
         await Eventually.TrueAsync(
             "the records have expired",
             async () =>
-                await Metrics.SumAsync(cluster[view.Primary!].Http, "diststore_idempotency_short_size_bytes") == 0,
+                await Metrics.SumAsync(cluster[view.Secondary!].Http, "diststore_idempotency_short_size_bytes") == 0,
             Deadline
         );
         paused.Process.Resume();

@@ -40,9 +40,9 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal(":3000", await redis.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 3000))}"));
         Assert.Equal(409, (await gateway.GetAsync("/v1/kv/jobs?consistency=strong")).Status);
 
-        // The gateway uses the nodes in turn, so each node gets a query.
         for (int i = 0; i < 3; i++)
         {
+            using IDisposable route = await gateway.UseOnlyAsync($"node-{i}");
             Assert.Equal("[1500 1501]", await redis.AskAsync("LRANGE jobs 1500 1501"));
             Response page = await gateway.GetAsync("/v1/elements/jobs?offset=1500&limit=1");
             Assert.EndsWith("""[["1500"]]}""", page.Body, StringComparison.Ordinal);
@@ -109,9 +109,10 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         using Wire redis = await Wire.ConnectAsync(gateway.RedisPort);
         string[] keys = [.. Enumerable.Range(0, Command.MaxKeys + 1).Select(static i => $"k{i}")];
 
-        // The gateway uses the nodes in turn.
-        foreach (string value in "abc".Select(static letter => new string(letter, 500)))
+        for (int i = 0; i < 3; i++)
         {
+            using IDisposable route = await gateway.UseOnlyAsync($"node-{i}");
+            string value = new("abc"[i], 500);
             Assert.Equal(200, (await gateway.GetAsync("/v1/kv/k0")).Status);
             Assert.Equal("+OK", await redis.AskAsync($"MSET {string.Join(' ', keys.Select(key => $"{key} {value}"))}"));
             Assert.Equal(new Response(200, value), await gateway.GetAsync("/v1/kv/k0"));

@@ -35,6 +35,8 @@ internal sealed class TestGateway : IAsyncDisposable
 
     public int RedisPort { get; }
 
+    private IReadOnlyList<NodeLink<INodeGrain>> Links => _app.Services.GetRequiredService<NodePool<INodeGrain>>().Links;
+
     /// <summary>Starts a gateway, and waits until it is connected to all nodes.</summary>
     public static async Task<TestGateway> StartAsync(TestNodes nodes)
     {
@@ -52,11 +54,25 @@ internal sealed class TestGateway : IAsyncDisposable
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
         gateway._app.Services.GetRequiredService<ILoggerFactory>().AddXUnit(nodes.Output);
         await gateway._app.StartAsync();
-        var pool = gateway._app.Services.GetRequiredService<NodePool<INodeGrain>>();
         await Eventually.TrueAsync(() =>
-            pool.Links.Count(link => link.State == LinkState.Healthy) == nodes.Silos.Count
+            gateway.Links.Count(link => link.State == LinkState.Healthy) == nodes.Silos.Count
         );
         return gateway;
+    }
+
+    /// <summary>Makes the gateway send all calls through one node, until the result is disposed.</summary>
+    public async Task<IDisposable> UseOnlyAsync(string node)
+    {
+        NodeLink<INodeGrain> used = Links.Single(link => link.Name == node);
+        List<NodeLink<INodeGrain>> others = [.. Links.Except([used])];
+        var timer = new Timer(
+            _ => others.ForEach(link => link.Eject()),
+            null,
+            TimeSpan.Zero,
+            GatewayTimeouts.Ejection / 10
+        );
+        await Eventually.TrueAsync(() => others.All(other => other.State > used.State));
+        return timer;
     }
 
     public async Task<Response> GetAsync(string target, string? cacheControl = null)

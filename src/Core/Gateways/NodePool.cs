@@ -259,18 +259,9 @@ internal sealed partial class NodePool<TNode>(
         {
             await using var connection = await transport.ConnectAsync(link.Endpoint, OnFailure, link.Closed);
             using CancellationTokenRegistration onLost = connection.Lost.Register(link.Close);
+            link.Closed.Register(() => LogDisconnected(link.Endpoint));
             link.OnConnected(connection);
-            try
-            {
-                await PollAsync(link, connection);
-            }
-            catch (Exception exception)
-            {
-                OnFailure(exception);
-            }
-
-            link.Close();
-            LogDisconnected(link.Endpoint);
+            await PollAsync(link, connection);
         }
         catch (Exception exception)
         {
@@ -281,6 +272,7 @@ internal sealed partial class NodePool<TNode>(
 
         void OnFailure(Exception exception)
         {
+            // Closing a link cancels its work.
             if (!link.Closed.IsCancellationRequested)
             {
                 LogConnectFailure($"{link.Endpoint}: {exception.GetBaseException().Message}");
@@ -288,24 +280,28 @@ internal sealed partial class NodePool<TNode>(
         }
     }
 
-    // Throws when the link closes, or when the node has been silent for long. A new connection is then better than
-    // this one, whose retransmissions become rare.
+    // Polls until the link closes.
     private async Task PollAsync(NodeLink<TNode> link, INodeConnection<TNode> connection)
     {
         bool hasFailed = false;
-        while (true)
+        while (!link.Closed.IsCancellationRequested)
         {
             // With the epoch -1, the node replies at once.
             long knownEpoch = link.List is { } last && !hasFailed ? last.Responder.Epoch : -1;
             try
             {
-                link.Closed.ThrowIfCancellationRequested();
                 OnPolled(link, await connection.PollAsync(knownEpoch).WaitAsync(PollTimeout, time, link.Closed));
                 hasFailed = false;
             }
-            catch (Exception exception) when (!hasFailed || link.TimeSinceReply < GatewayTimeouts.Call)
+            catch (Exception exception) when (hasFailed && link.TimeSinceReply >= GatewayTimeouts.Call)
             {
-                // The first failure can come from a pause of this process.
+                // A new connection recovers sooner than this one, whose retransmissions become rare.
+                LogConnectFailure($"{link.Endpoint}: {exception.Message}");
+                link.Close();
+            }
+            catch (Exception exception)
+            {
+                // One failure is not enough, because it can come from a pause of this process.
                 hasFailed = true;
                 LogPollFailed(link.Endpoint, exception.Message);
                 await Task.Delay(CheckPeriod, time, link.Closed);

@@ -32,7 +32,8 @@ public sealed class RelayTests
         SiloProcess primary = cluster[before.Primary!];
         SiloProcess cut = cluster.Nodes.Single(node => node != registry && !before.Masters.Contains(node.Name));
 
-        // All calls of this gateway pass the node that is cut off, so it does not reach the primary either.
+        // This gateway reaches only the node that will be cut off.
+        CutGatewayFromOthers();
         using GatewayProcess gateway = await cluster.StartGatewayAsync([
             .. Settings,
             $"Cluster:Join={cut.Address}:{cluster.SiloGatewayPort}",
@@ -55,6 +56,7 @@ public sealed class RelayTests
         Assert.Equal(before.Epoch, (await cut.Http.ClusterAsync()).Epoch);
 
         lan.Heal();
+        CutGatewayFromOthers();
         await Eventually.TrueAsync(
             "the node calls directly",
             () => Task.FromResult(cut.HasLogged("calls the primary directly again")),
@@ -74,6 +76,14 @@ public sealed class RelayTests
             );
             Assert.Contains("loading:1", await client.AskAsync("INFO"), StringComparison.Ordinal);
         }
+
+        void CutGatewayFromOthers()
+        {
+            foreach (SiloProcess other in cluster.Nodes.Except([cut]))
+            {
+                Lan.Cut(lan.Server, other.Network!);
+            }
+        }
     }
 
     private static async Task<Wire> ConnectAsync(NetworkNamespace machine)
@@ -82,7 +92,6 @@ public sealed class RelayTests
         return new Wire(new TcpClient { Client = socket });
     }
 
-    // A gateway uses its nodes in turn, so a few writes would succeed by chance.
     private static Task WaitForWritesAsync(HttpApi http, ProcessCluster cluster) =>
         Eventually.TrueAsync(
             async () =>

@@ -3,7 +3,6 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using Diststore.Contracts;
 using Diststore.Core.Gateways;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -42,8 +41,8 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
         var router = new Router<INodeGrain>(Pool, Time, NullLogger<Router<INodeGrain>>.Instance);
         var limiters = new CallLimiters(Time);
         Store = new ClusterDiststore(Pool, router, limiters, GatewayCache.Of(settings, Time), serializer: null!, Time);
-        var status = new GatewayStatus("gateway", "", "", Nodes: [], RequiresToken: false, Warnings: []);
-        Operators = new OperatorCalls(Pool, router, limiters, () => status, NullLogger<OperatorCalls>.Instance);
+        var reporter = new StatsReporter(stats: null!, Pool, settings, Time, NullLogger<StatsReporter>.Instance);
+        Operators = new OperatorCalls(Pool, router, limiters, reporter, NullLogger<OperatorCalls>.Instance);
         _ = Pool.RunAsync(CancellationToken.None);
     }
 
