@@ -60,7 +60,13 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
         }
 
         // Orleans would wait without end for the first reply of a silo that has accepted the connection.
-        await start.WaitAsync(OpenTimeout, cancellationToken);
+        await start.WaitAsync(OpenTimeout, cancellationToken).IgnoreFailure();
+        if (!start.IsCompleted)
+        {
+            throw new TimeoutException("it accepts the connection, but does not answer as the node at this address");
+        }
+
+        await start;
     }
 
     public Task<MemberList> PollAsync(long knownEpoch) =>

@@ -146,7 +146,7 @@ public sealed class AccessTests : IDisposable
     private string WriteAdminToken()
     {
         string file = Path.Combine(_directory.Path, "admin-token");
-        File.WriteAllText(file, AccessMatrix.Admin);
+        File.WriteAllText(file, AccessMatrix.Tokens[^1].Text);
         return file;
     }
 

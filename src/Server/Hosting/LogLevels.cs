@@ -28,8 +28,8 @@ internal static class LogLevels
             .AddFilter("Orleans.Runtime.GrainCallCancellationManager", LogLevel.Critical)
             // Logs each attempt to send the list of gateways to a lost node.
             .AddFilter("Orleans.Runtime.GrainDirectory.ClientDirectory", LogLevel.Critical)
-            // In a gateway, logs a stack trace for each poll of a lost node. NodePool logs a lost cluster once.
-            .AddFilter("Orleans.Runtime.ClientClusterManifestProvider", LogLevel.Error)
+            // In a gateway, logs a stack trace for each client that loses its node. NodePool logs the reason.
+            .AddFilter("Orleans.Runtime.ClientClusterManifestProvider", LogLevel.Critical)
             // Logs each of Orleans' attempts to place a grain on a lost node.
             .AddFilter("Polly", LogLevel.Critical)
             // Logs a stack trace for each connection that fails or breaks, about once a second for a lost node.
