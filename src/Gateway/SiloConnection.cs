@@ -17,17 +17,26 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
 
     // Limits an attempt to connect, with its handshake. Orleans' default is 5 s.
-    private static readonly TimeSpan OpenTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan OpenTimeout = TimeSpan.FromSeconds(3);
 
     private readonly CancellationTokenSource _lost = new();
     private readonly IHost _host;
+    private readonly TimeProvider _time;
     private ConnectionContext? _socket;
+    private long _receivedAt;
 
     /// <param name="endpoint">The silo's endpoint for gateways.</param>
     /// <param name="configure">Adds the settings that all clients share.</param>
     /// <param name="onRetry">Receives the failure of each attempt to connect that is repeated.</param>
-    public SiloConnection(IPEndPoint endpoint, Action<IClientBuilder> configure, Action<Exception> onRetry)
+    /// <param name="time">The clock.</param>
+    public SiloConnection(
+        IPEndPoint endpoint,
+        Action<IClientBuilder> configure,
+        Action<Exception> onRetry,
+        TimeProvider time
+    )
     {
+        _time = time;
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(settings: null);
         builder.UseOrleansClient(client =>
         {
@@ -48,9 +57,11 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
 
     public CancellationToken Lost => _lost.Token;
 
+    public long ReceivedAt => Volatile.Read(ref _receivedAt);
+
     private IClusterClient Grains => _host.Services.GetRequiredService<IClusterClient>();
 
-    /// <summary>Tries until the endpoint accepts a connection. Throws if no silo of this cluster answers there.</summary>
+    /// <summary>Tries until the endpoint accepts a connection. Throws if no silo of this cluster answers.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         Task start = _host.StartAsync(cancellationToken);
@@ -60,10 +71,15 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
         }
 
         // Orleans would wait without end for the first reply of a silo that has accepted the connection.
-        await start.WaitAsync(OpenTimeout, cancellationToken).IgnoreFailure();
+        await start.WaitAsync(GatewayTimeouts.Call, cancellationToken).IgnoreFailure();
         if (!start.IsCompleted)
         {
             throw new TimeoutException("it accepts the connection, but does not answer as the node at this address");
+        }
+
+        if (start.Exception?.GetBaseException() is { } failure)
+        {
+            throw new IOException($"{failure.Message.TrimEnd('.')}; if the node runs, compare Cluster:Id and the keys");
         }
 
         await start;
@@ -107,6 +123,9 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
 
         try
         {
+            socket.Transport = new ObservedPipe(socket.Transport, () =>
+                Volatile.Write(ref _receivedAt, _time.GetTimestamp())
+            );
             await next(socket);
         }
         finally

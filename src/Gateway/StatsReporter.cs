@@ -34,7 +34,8 @@ internal sealed partial class StatsReporter(
             ProductVersion.Text,
             [.. AnsweringLinks.Select(static link => link.Name).Distinct().Order(StringComparer.Ordinal)],
             settings.HasTokens,
-            [.. settings.CurrentWarnings]
+            [.. settings.CurrentWarnings.Append(nodes.Refusal).OfType<string>()],
+            IsReady: nodes.NotReadyReason is null
         );
 
     private IEnumerable<NodeLink<INodeGrain>> AnsweringLinks =>

@@ -106,6 +106,8 @@ public sealed class AccessTests : IDisposable
         Assert.Contains(Reason, await wire.AskAsync("PING"), StringComparison.Ordinal);
         await WaitForLineAsync(gateway, Reason);
         await WaitForWarningOfCheckAsync(gateway, _ports[0], "--token-file", WriteAdminToken());
+        using var node = new HttpApi(IPAddress.Loopback, _ports[0], token: AccessMatrix.Tokens[^1].Text);
+        Assert.Matches("(?s)\"ready\":false.*serves no data", (await node.FetchAsync("/v1/cluster")).Text);
     }
 
     [Fact, Trait("Category", "long")]

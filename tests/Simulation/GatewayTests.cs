@@ -161,6 +161,27 @@ public sealed class GatewayTests
     }
 
     [Fact]
+    public void A_long_write_is_not_sent_again_because_its_link_is_silent()
+    {
+        Start();
+        _cluster.Network.Cut(Gateway.Name, Primary.Name);
+        Task<WriteResult> write = Gateway.WriteAsync(new Write("long", new byte[Write.LargeWriteBytes]), hasKey: true);
+
+        _cluster.RunFor(3 * Second);
+
+        Assert.False(write.IsCompleted);
+    }
+
+    [Fact]
+    public void After_the_loss_of_all_connections_it_connects_again_at_once()
+    {
+        Start();
+        Gateway.Scheduler.Post(() => Gateway.Pool.Links.ToList().ForEach(static link => link.Close()));
+        RunUntil(() => Gateway.Pool.NotReadyReason is not null, Second);
+        RunUntil(() => Gateway.Pool.NotReadyReason is null, Second / 4);
+    }
+
+    [Fact]
     public void A_pause_of_the_gateway_closes_no_link()
     {
         Start();

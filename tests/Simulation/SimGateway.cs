@@ -119,7 +119,7 @@ internal sealed class SimGateway(
             throw new IOException("connection refused");
         }
 
-        var connection = new SimNodeConnection(network, this, node);
+        var connection = new SimNodeConnection(network, this, node, _clock);
         await connection
             .CallAsync(static _ => ValueTask.FromResult(true))
             .WaitAsync(ConnectTimeout, _clock, cancellationToken);

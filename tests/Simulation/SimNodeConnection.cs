@@ -16,9 +16,11 @@ internal sealed class SimNodeConnection : INodeConnection<SimNodeConnection>
     private readonly SimScheduler _scheduler;
     private readonly SimNode _machine;
     private readonly Node _node;
+    private readonly SimClock _clock;
 
-    public SimNodeConnection(SimNetwork network, SimHost gateway, SimNode machine)
+    public SimNodeConnection(SimNetwork network, SimHost gateway, SimNode machine, SimClock clock)
     {
+        _clock = clock;
         _network = network;
         _gateway = gateway;
         _scheduler = gateway.Scheduler;
@@ -29,8 +31,11 @@ internal sealed class SimNodeConnection : INodeConnection<SimNodeConnection>
 
     public CancellationToken Lost => _lost.Token;
 
-    public Task<T> CallAsync<T>(Func<Node, ValueTask<T>> call) =>
-        _network.CallAsync(_gateway, _machine.Name, (Node node) =>
+    public long ReceivedAt { get; private set; }
+
+    public async Task<T> CallAsync<T>(Func<Node, ValueTask<T>> call)
+    {
+        T reply = await _network.CallAsync(_gateway, _machine.Name, (Node node) =>
         {
             if (node != _node)
             {
@@ -40,6 +45,9 @@ internal sealed class SimNodeConnection : INodeConnection<SimNodeConnection>
 
             return call(node).AsTask();
         });
+        ReceivedAt = _clock.GetTimestamp();
+        return reply;
+    }
 
     public Task<MemberList> PollAsync(long knownEpoch) =>
         CallAsync(async node =>

@@ -110,7 +110,7 @@ internal static class ClusterText
     }
 
     private static string[] Cells(GatewayState gateway, string none) =>
-        [gateway.Name, "gateway", "up", none, none, none, gateway.Version, gateway.Url];
+        [gateway.Name, "gateway", gateway.IsReady ? "up" : "not-ready", none, none, none, gateway.Version, gateway.Url];
 
     private static IEnumerable<string> SummaryLines(ClusterState state)
     {

@@ -45,7 +45,12 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
 /// <param name="Url">The address of the gateway's HTTP API.</param>
 /// <param name="Version">The release of the gateway's software.</param>
 /// <param name="Nodes">The names of the nodes that the gateway is connected to, and that answer.</param>
-public sealed record GatewayState(string Name, string Url, string Version, IReadOnlyList<string> Nodes);
+public sealed record GatewayState(string Name, string Url, string Version, IReadOnlyList<string> Nodes)
+{
+    /// <summary>Indicates whether the gateway can serve requests.</summary>
+    [JsonPropertyName("ready")]
+    public bool IsReady { get; init; }
+}
 
 /// <summary>The state of the masters.</summary>
 public sealed record MastersState

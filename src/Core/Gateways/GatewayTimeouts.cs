@@ -4,8 +4,8 @@ namespace Diststore.Core.Gateways;
 internal static class GatewayTimeouts
 {
     /// <summary>
-    /// A link without any reply for this long is silent. A healthy node replies to a poll four times a second. A wrong
-    /// suspicion costs only a hop, so this time can be shorter than the time after which a node is declared dead.
+    /// A link that receives nothing for this long is silent. A healthy node replies to a poll four times a second. A
+    /// wrong suspicion costs a hop, and fences the scripts in flight.
     /// </summary>
     public static readonly TimeSpan Silence = TimeSpan.FromMilliseconds(700);
 

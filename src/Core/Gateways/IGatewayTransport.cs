@@ -31,6 +31,12 @@ internal interface INodeConnection<out TNode> : IAsyncDisposable
     CancellationToken Lost { get; }
 
     /// <summary>
+    /// The timestamp of the last bytes that have arrived. A part of a reply counts, because a long one delays the
+    /// replies to polls.
+    /// </summary>
+    long ReceivedAt { get; }
+
+    /// <summary>
     /// Polls the connected node. It replies as soon as it knows a higher epoch, or else after
     /// <see cref="MemberList.PollWait"/>.
     /// </summary>

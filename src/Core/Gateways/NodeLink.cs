@@ -18,7 +18,7 @@ internal enum LinkState
     /// <summary>The node has started, but is not ready now. Operators still need it, to force an election.</summary>
     NotReady = 3,
 
-    /// <summary>No reply of any kind has arrived for <see cref="GatewayTimeouts.Silence"/>.</summary>
+    /// <summary>Nothing has arrived for <see cref="GatewayTimeouts.Silence"/>.</summary>
     Silent = 4,
 
     /// <summary>The link is not yet connected or is closed, or the node is starting. It gets no call.</summary>
@@ -64,7 +64,6 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
     private volatile MemberList? _list;
     private INodeConnection<TNode>? _connection; // set before _list
     private TNode? _node; // set before _list
-    private long _repliedAt;
     private long _ejectedUntil = long.MinValue;
 
     public string Endpoint => endpoint;
@@ -79,12 +78,14 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
 
     public CancellationToken Closed => _closed.Token;
 
-    public TimeSpan TimeSinceReply => time.GetElapsedTime(Volatile.Read(ref _repliedAt));
+    public TimeSpan TimeSinceReply => time.GetElapsedTime(_connection!.ReceivedAt);
 
     /// <summary>When the pool found that the node wrongly takes itself for the primary. Pool's loop only.</summary>
     public long? DeposedAt { get; set; }
 
     public LinkState State => StateAt(time.GetTimestamp());
+
+    public override string ToString() => _list is null ? endpoint : $"{Name} at {endpoint}";
 
     public LinkState StateAt(long now)
     {
@@ -93,7 +94,7 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
             return LinkState.Unusable;
         }
 
-        if (time.GetElapsedTime(Volatile.Read(ref _repliedAt), now) >= GatewayTimeouts.Silence)
+        if (time.GetElapsedTime(_connection!.ReceivedAt, now) >= GatewayTimeouts.Silence)
         {
             return LinkState.Silent;
         }
@@ -111,16 +112,10 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
         return now < Volatile.Read(ref _ejectedUntil) ? LinkState.Ejected : LinkState.Healthy;
     }
 
-    public void OnConnected(INodeConnection<TNode> connection)
+    public void OnPolled(INodeConnection<TNode> connection, MemberList list)
     {
         _connection = connection;
-        OnReply();
-    }
-
-    public void OnPolled(MemberList list)
-    {
-        _node ??= _connection!.GetNode(list.Responder.Id.Name);
-        OnReply();
+        _node ??= connection.GetNode(list.Responder.Id.Name);
         _list = list;
     }
 
@@ -160,7 +155,6 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
         {
             TNode node = name is null ? _node! : _connection!.GetNode(name);
             T reply = await call(node).WaitAsync(timeout, time, ended);
-            OnReply();
             return new CallResult<T>(CallOutcome.Replied, reply);
         }
         catch (Exception exception) when (exception is not OperatorRefusedException)
@@ -218,6 +212,4 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
         EndRepeatableCalls();
         _closed.Cancel();
     }
-
-    private void OnReply() => Volatile.Write(ref _repliedAt, time.GetTimestamp());
 }

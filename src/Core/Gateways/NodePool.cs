@@ -51,7 +51,9 @@ internal sealed partial class NodePool<TNode>(
     private volatile string[] _joinEndpoints = [];
     private volatile string? _refusal;
     private volatile bool _hasFoundCluster;
-    private uint _roundRobinCounter = (uint)random.Next(); // so that gateways poll different nodes for invalidations
+
+    // For round-robin. It begins at random, so that gateways differ. In a race, one link gets two calls in a row.
+    private volatile int _nextIndex = random.Next();
 
     public IReadOnlyList<NodeLink<TNode>> Links => _links;
 
@@ -92,8 +94,12 @@ internal sealed partial class NodePool<TNode>(
     /// <param name="avoided">The link of the previous attempt. It comes last among equals.</param>
     public NodeLink<TNode>? Choose(Guid? preferred, NodeLink<TNode>? avoided = null)
     {
-        uint start = preferred is null ? Interlocked.Increment(ref _roundRobinCounter) : _roundRobinCounter;
-        NodeLink<TNode>? link = FindBest(start, preferred, avoided);
+        NodeLink<TNode>? link = FindBest(_nextIndex, preferred, avoided);
+        if (preferred is null && link is not null)
+        {
+            _nextIndex = Array.IndexOf(_links, link) + 1;
+        }
+
         return Refusal is null ? link : null;
     }
 
@@ -120,7 +126,7 @@ internal sealed partial class NodePool<TNode>(
         }
     }
 
-    private NodeLink<TNode>? FindBest(uint start, Guid? preferred, NodeLink<TNode>? avoided)
+    private NodeLink<TNode>? FindBest(int start, Guid? preferred, NodeLink<TNode>? avoided)
     {
         NodeLink<TNode>[] links = _links;
         long now = time.GetTimestamp();
@@ -257,59 +263,58 @@ internal sealed partial class NodePool<TNode>(
     {
         try
         {
-            await using var connection = await transport.ConnectAsync(link.Endpoint, OnFailure, link.Closed);
+            await using var connection = await transport.ConnectAsync(link.Endpoint, OnRetry, link.Closed);
             using CancellationTokenRegistration onLost = connection.Lost.Register(link.Close);
-            link.Closed.Register(() => LogDisconnected(link.Endpoint));
-            link.OnConnected(connection);
+            long connectedAt = time.GetTimestamp();
             await PollAsync(link, connection);
+            LogDisconnected(link);
+
+            // Without any link, clients would get errors during the pause.
+            bool wasLastLink = _links.All(static other => other.State == LinkState.Unusable);
+            if (wasLastLink && time.GetElapsedTime(connectedAt) > ReconnectPause)
+            {
+                return;
+            }
         }
         catch (Exception exception)
         {
-            OnFailure(exception);
+            LogFailure(link, exception);
         }
 
         await Task.Delay(ReconnectPause, time, stopping).IgnoreFailure();
 
-        void OnFailure(Exception exception)
-        {
-            // Closing a link cancels its work.
-            if (!link.Closed.IsCancellationRequested)
-            {
-                LogConnectFailure($"{link.Endpoint}: {exception.GetBaseException().Message}");
-            }
-        }
+        void OnRetry(Exception exception) => LogFailure(link, exception);
     }
 
-    // Polls until the link closes.
+    // Polls until the link closes, or the node fails. After a long silence, a new connection recovers sooner than this
+    // one, whose retransmissions become rare. One timeout is not enough, because this process may have been paused.
     private async Task PollAsync(NodeLink<TNode> link, INodeConnection<TNode> connection)
     {
-        bool hasFailed = false;
+        bool hasTimedOut = false;
         while (!link.Closed.IsCancellationRequested)
         {
             // With the epoch -1, the node replies at once.
-            long knownEpoch = link.List is { } last && !hasFailed ? last.Responder.Epoch : -1;
+            long knownEpoch = link.List is { } last && !hasTimedOut ? last.Responder.Epoch : -1;
             try
             {
-                OnPolled(link, await connection.PollAsync(knownEpoch).WaitAsync(PollTimeout, time, link.Closed));
-                hasFailed = false;
+                MemberList list = await connection.PollAsync(knownEpoch).WaitAsync(PollTimeout, time, link.Closed);
+                OnPolled(link, connection, list);
+                hasTimedOut = false;
             }
-            catch (Exception exception) when (hasFailed && link.TimeSinceReply >= GatewayTimeouts.Call)
+            catch (TimeoutException)
+                when (!hasTimedOut || time.GetElapsedTime(connection.ReceivedAt) < GatewayTimeouts.Call)
             {
-                // A new connection recovers sooner than this one, whose retransmissions become rare.
-                LogConnectFailure($"{link.Endpoint}: {exception.Message}");
-                link.Close();
+                hasTimedOut = true;
             }
             catch (Exception exception)
             {
-                // One failure is not enough, because it can come from a pause of this process.
-                hasFailed = true;
-                LogPollFailed(link.Endpoint, exception.Message);
-                await Task.Delay(CheckPeriod, time, link.Closed);
+                LogFailure(link, exception);
+                link.Close();
             }
         }
     }
 
-    private void OnPolled(NodeLink<TNode> link, MemberList list)
+    private void OnPolled(NodeLink<TNode> link, INodeConnection<TNode> connection, MemberList list)
     {
         lock (_lock)
         {
@@ -324,11 +329,15 @@ internal sealed partial class NodePool<TNode>(
             {
                 var others = _links.Where(other => other != link && other.State < LinkState.Silent);
                 _members.Update(list, others.Select(static other => other.List).OfType<MemberList>());
-                _refusal = findRefusal(_members.AnyRequiresToken);
+
+                // A link can be usable for a moment although its node is no longer a member.
+                var replies = _links.Select(other => other == link ? list : other.List);
+                bool hasLinkWithTokens = replies.Any(static reply => reply?.Responder.NodesWithTokens.Length > 0);
+                _refusal = findRefusal(_members.AnyRequiresToken || hasLinkWithTokens);
                 _hasFoundCluster = true;
             }
 
-            link.OnPolled(list);
+            link.OnPolled(connection, list);
         }
     }
 
@@ -347,6 +356,15 @@ internal sealed partial class NodePool<TNode>(
         _wasConnected = isConnected;
     }
 
+    private void LogFailure(NodeLink<TNode> link, Exception exception)
+    {
+        // Closing a link cancels its work, which is no failure.
+        if (!link.Closed.IsCancellationRequested)
+        {
+            LogConnectFailure($"{link}: {exception.GetBaseException().Message}");
+        }
+    }
+
     private void LogConnectFailure(string reason)
     {
         lock (_lock)
@@ -357,9 +375,6 @@ internal sealed partial class NodePool<TNode>(
             }
         }
     }
-
-    [LoggerMessage(2001, LogLevel.Debug, "A poll of {Endpoint} failed: {Reason}")]
-    private partial void LogPollFailed(string endpoint, string reason);
 
     [LoggerMessage(2002, LogLevel.Warning, "Lost the connection to the cluster. Trying again: {Endpoints}.")]
     private partial void LogLost(string endpoints);
@@ -373,6 +388,6 @@ internal sealed partial class NodePool<TNode>(
     [LoggerMessage(2012, LogLevel.Warning, "Cannot reach a node, trying again: {Reason}.")]
     private partial void LogNotConnected(string reason);
 
-    [LoggerMessage(2013, LogLevel.Information, "Disconnected from {Endpoint}.")]
-    private partial void LogDisconnected(string endpoint);
+    [LoggerMessage(2013, LogLevel.Information, "Disconnected from {Link}.")]
+    private partial void LogDisconnected(NodeLink<TNode> link);
 }

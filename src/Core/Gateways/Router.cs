@@ -23,8 +23,8 @@ internal enum Destination
 /// Every node can serve every call, so a wrong choice costs only a hop. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Only the first attempt of a call ends when its link falls silent. Otherwise a call with a long message could make
-/// one slow link after the other look silent, and would never complete.
+/// Only the first attempt of a call ends when its link falls silent. Otherwise a call could move from one busy link to
+/// the next, and never complete.
 /// </remarks>
 internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider time, ILogger<Router<TNode>> logger)
     where TNode : class
@@ -95,7 +95,9 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
         var attempts = new WriteAttempts(request);
         bool isLarge = request is CommandRequest { IsLarge: true };
         TimeSpan timeout = isLarge ? CallTimeouts.LargeCommand : GatewayTimeouts.Call;
-        bool endsAtSilence = attempts.MayRepeat && !isLarge;
+
+        // Polls wait behind a long request, so such a request can make its own link silent.
+        bool endsAtSilence = attempts.MayRepeat && !isLarge && request.SizeBytes <= Write.LargeWriteBytes;
         while (true)
         {
             PrimaryRequest attempt = attempts.Next;

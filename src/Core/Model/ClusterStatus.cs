@@ -120,6 +120,7 @@ public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] D
 /// <param name="Nodes">The names of the nodes that it is connected to, and that answer.</param>
 /// <param name="RequiresToken">True if it requires an access token from clients.</param>
 /// <param name="Warnings">Its problems that operators should act on.</param>
+/// <param name="IsReady">True if it can serve requests.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewaystatus")]
 public sealed record GatewayStatus(
     [property: Id(0)] string Name,
@@ -127,7 +128,8 @@ public sealed record GatewayStatus(
     [property: Id(2)] string Version,
     [property: Id(3)] string[] Nodes,
     [property: Id(4)] bool RequiresToken,
-    [property: Id(5)] string[] Warnings
+    [property: Id(5)] string[] Warnings,
+    [property: Id(6)] bool IsReady
 )
 {
     /// <summary>Returns its own warnings, and one if it is more open than the nodes. Each names the gateway.</summary>

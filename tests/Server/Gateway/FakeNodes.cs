@@ -61,7 +61,7 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
     /// <summary>All calls so far, as <c>node.Method</c>.</summary>
     public IEnumerable<string> Calls => _nodes.Values.SelectMany(static node => node.Calls);
 
-    /// <summary>Lets a node reply to its poll, as a healthy node unless <paramref name="change"/> alters that.</summary>
+    /// <summary>Lets a node reply to its poll, as healthy unless <paramref name="change"/> alters that.</summary>
     public void Report(string name, Func<ResponderState, ResponderState>? change = null)
     {
         var view = new MasterView(1, Guid.Empty, this[_names[0]].Id, Other: null, OtherInSync: false);
@@ -70,6 +70,7 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
         [
             .. _names.Select(node => new Member(node, $"{this[node].Id.IncarnationId}", IsLeaving: false, node)),
         ];
+        _connections[name].ReceivedAt = Time.GetTimestamp();
         _connections[name].Poll.SetResult(new MemberList(++_version, members, change?.Invoke(state) ?? state));
     }
 
@@ -99,6 +100,8 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
         public TaskCompletionSource<MemberList> Poll { get; private set; } = new();
 
         public CancellationToken Lost => Dropped.Token;
+
+        public long ReceivedAt { get; set; }
 
         public Task<MemberList> PollAsync(long knownEpoch)
         {

@@ -3,7 +3,7 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Nodes.Writes;
 
-/// <summary>The rule by which a node or a gateway repeats one write after an unknown outcome. Not thread-safe.</summary>
+/// <summary>The rule by which nodes and gateways repeat a write after an unknown outcome. Not thread-safe.</summary>
 internal sealed class WriteAttempts(PrimaryRequest request)
 {
     /// <summary>The request for the next attempt.</summary>

@@ -120,7 +120,8 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
                 gateway.Name,
                 gateway.Url,
                 gateway.Version,
-                gateway.Nodes
+                gateway.Nodes,
+                gateway.IsReady
             )),
             status.Down ?? [],
             WritesRefused: availability.IsWritable ? null : availability.Refusal,

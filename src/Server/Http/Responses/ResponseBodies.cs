@@ -52,7 +52,7 @@ internal sealed record ClusterResponse(
     string[] Warnings
 );
 
-internal sealed record GatewayBody(string Name, string Url, string Version, string[] Nodes);
+internal sealed record GatewayBody(string Name, string Url, string Version, string[] Nodes, bool Ready);
 
 internal sealed record MastersBody(
     long Epoch,
