@@ -62,7 +62,10 @@ build() {
   # and then starts a new compiler, so the build takes several times as long.
   export SharedCompilationId=${results##*/}.compiler
   step 5 "restore" dotnet restore Diststore.Orleans.sln -v quiet
-  ((${#failures[@]})) || step 10 "build" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
+  # On two cores, the compiler needs a third less time without profiling and with rare, simple garbage collections.
+  local compiler=(DOTNET_TieredPGO=0 DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000)
+  ((${#failures[@]})) ||
+    step 18 "build" env "${compiler[@]}" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
   ((${#failures[@]})) ||
     step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:BuildProjectReferences=false
