@@ -7,7 +7,7 @@ internal static class GatewayTimeouts
     /// A link that receives nothing for this long is silent. A healthy node replies to a poll four times a second. A
     /// wrong suspicion costs a hop, and fences the scripts in flight.
     /// </summary>
-    public static readonly TimeSpan Silence = TimeSpan.FromMilliseconds(700);
+    public static readonly TimeSpan Silence = TimeSpan.FromMilliseconds(500);
 
     /// <summary>The time for which other links are preferred after a call has failed.</summary>
     public static readonly TimeSpan Ejection = TimeSpan.FromSeconds(1);

@@ -98,6 +98,7 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
 
         // Polls wait behind a long request, so such a request can make its own link silent.
         bool endsAtSilence = attempts.MayRepeat && !isLarge && request.SizeBytes <= Write.LargeWriteBytes;
+        TimeSpan pause = TimeSpan.Zero;
         while (true)
         {
             PrimaryRequest attempt = attempts.Next;
@@ -115,7 +116,8 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
 
             attempts.OnUnknownOutcome();
             endsAtSilence = false;
-            await Task.Delay(NodeContext.RetryPause, time, CancellationToken.None);
+            await Task.Delay(pause, time, CancellationToken.None);
+            pause = NodeContext.RetryPause;
             if (clientGone.IsCancellationRequested || time.GetElapsedTime(began) >= GatewayTimeouts.WriteAttempts)
             {
                 return result;
