@@ -122,7 +122,7 @@ public sealed class GatewayTests
         await Eventually.TrueAsync(
             () =>
                 Task.FromResult(
-                    gateway.Output.Contains($"trying again: localhost:{ports[2]} (127.0.0.1", StringComparison.Ordinal)
+                    gateway.Output.Contains($"Join is localhost:{ports[2]} (127.0.0.1", StringComparison.Ordinal)
                         ? null
                         : "it did not log its attempts"
                 ),

@@ -361,7 +361,8 @@ internal sealed partial class NodePool<TNode>(
         // Closing a link cancels its work, which is no failure.
         if (!link.Closed.IsCancellationRequested)
         {
-            LogConnectFailure($"{link}: {exception.GetBaseException().Message}");
+            string join = _hasFoundCluster ? "" : $"; Cluster:Join is {transport.JoinDescription}";
+            LogConnectFailure($"{link}: {exception.GetBaseException().Message.TrimEnd('.')}{join}");
         }
     }
 
