@@ -5,8 +5,8 @@ namespace Diststore.Simulation;
 
 /// <summary>
 /// Clients that put local-only entries on one node, read them from any node and delete them again. From the
-/// acknowledgement until the delete begins, no read may return "not found" while the holder is a member with the same
-/// store. After the delete no read may find the entry.
+/// acknowledgement until the delete begins, no read may return "not found" while all nodes know the holder as a member,
+/// and it has the same store. After the delete no read may find the entry.
 /// </summary>
 internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
 {
@@ -80,7 +80,7 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         ReadResult? result = await WithTimeoutAsync(node.Node!.GetAsync(entry.Key, options).AsTask(), clock);
         bool mustExist =
             !entry.IsDeleting
-            && entry.Holder.MemberSince <= began
+            && entry.Holder.MemberSince <= began - SimMembership.MaxDelay.Ticks
             && entry.Holder.StoreGeneration == entry.StoreGeneration;
         string description =
             $"{entry.Key} of {entry.Holder.Name}, read from {node.Name} at {TimeSpan.FromTicks(began)}";
