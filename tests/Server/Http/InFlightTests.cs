@@ -92,7 +92,8 @@ public sealed class InFlightTests : IAsyncLifetime
         NetworkStream[] slow = await Task.WhenAll(
             Enumerable.Range(0, 12).Select(async _ => await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n"))
         );
-        Assert.All(slow, stream => Assert.True(stream.CanRead));
+        // A request that the server has not yet seen would take the memory that the others give back.
+        await Eventually.TrueAsync(() => slow.All(static stream => stream.DataAvailable), () => "a reply is missing");
         // The memory suffices for four. Each takes less than two units.
         await Eventually.TrueAsync(() => _memory.ReservedBytes > 6 * Unit, () => $"{_memory.ReservedBytes} taken");
         Assert.InRange(_memory.ReservedBytes, 0, 8 * Unit);

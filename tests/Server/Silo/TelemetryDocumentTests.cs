@@ -102,7 +102,7 @@ public sealed partial class TelemetryDocumentTests
                 .SelectMany(static type => type.GetMethods(AllDeclared))
                 .Select(static method =>
                     (
-                        Source: SourceOf(method.DeclaringType!.Name),
+                        Source: SourceOf(method.DeclaringType!.Name.Split('`')[0]),
                         Event: method.GetCustomAttribute<LoggerMessageAttribute>()!
                     )
                 )
