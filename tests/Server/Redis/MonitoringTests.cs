@@ -268,7 +268,7 @@ public sealed class MonitoringTests
         }
 
         await using TestServer server = await TestServer.StartAsync(
-            store: node => new SlowStore(node) { BeforeWrite = WaitAsync },
+            store: node => new SlowStore(node) { BeforeWrite = (_, token) => WaitAsync(token) },
             portTime: time
         );
         using Wire client = await server.ConnectAsync();

@@ -25,7 +25,12 @@ public sealed class PipelineSenderTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync(
-            settings: static usual => usual with { ShortIdempotencyMaxBytes = MaxRecordBytes },
+            settings: static usual =>
+                usual with
+                {
+                    ShortIdempotencyMaxBytes = MaxRecordBytes,
+                    LargeLimits = CommandLimits.Large(Eventually.Timeout, bytes: 128 << 20),
+                },
             nodeTime: _nodeTime
         );
         var store = new SlowStore(_server.Node)
@@ -107,6 +112,32 @@ public sealed class PipelineSenderTests : IAsyncLifetime
     {
         _nextResult = Task.FromResult(new WriteResult(WriteOutcome.TooLarge, Version: default, Node: "", "too large"));
         Assert.Equal("ERR too large", await SendAsync("SET key 1"));
+    }
+
+    [Fact]
+    public async Task A_large_command_travels_once_although_the_sender_has_no_recent_position()
+    {
+        int transfers = 0;
+        var store = new SlowStore(_server.Node)
+        {
+            BeforeWrite = (request, _) =>
+            {
+                if (request is CommandRequest { IsLarge: true })
+                {
+                    transfers++;
+                    _time.Advance(ClusterCalls.MaxWait);
+                }
+
+                return Task.CompletedTask;
+            },
+        };
+        var cluster = new ClusterCalls(store, _time, NullLogger.Instance, CancellationToken.None);
+        var sender = new PipelineSender(cluster, Random.Shared, Command.MaxBytes);
+
+        PipelineOutcome outcome = await sender.SendLargeAsync(TestCommands.Parse("INCR first"), inDoubt: null);
+
+        Assert.Equal(":2", outcome.Failure?.Text ?? outcome.Result!.Results[0].Text());
+        Assert.Equal(1, transfers);
     }
 
     private Task<MessageReply> CallBrokerAsync(MessageRequest request) =>

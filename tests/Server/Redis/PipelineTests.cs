@@ -231,7 +231,7 @@ public sealed class PipelineTests
         var waiting = new TaskCompletionSource<CancellationToken>(TaskCreationOptions.RunContinuationsAsynchronously);
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
-            BeforeWrite = cancellationToken =>
+            BeforeWrite = (_, cancellationToken) =>
             {
                 waiting.SetResult(cancellationToken);
                 return Eventually.TrueAsync(() => cancellationToken.IsCancellationRequested);

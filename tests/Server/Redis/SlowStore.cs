@@ -30,7 +30,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Called before each call that reads whole entries.</summary>
     public Action? BeforeRead { get; init; }
 
-    public Func<CancellationToken, Task>? BeforeWrite { get; init; }
+    public Func<PrimaryRequest, CancellationToken, Task>? BeforeWrite { get; init; }
 
     public Func<MessageRequest, Task<MessageReply>>? OnExchange { get; init; }
 
@@ -56,7 +56,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         CancellationToken cancellationToken = default
     )
     {
-        await (BeforeWrite?.Invoke(cancellationToken) ?? Task.CompletedTask);
+        await (BeforeWrite?.Invoke(request, cancellationToken) ?? Task.CompletedTask);
         return OnWrite is null || request.IdempotencyToken is { Position: null }
             ? await node.WriteAsync(request, cancellationToken)
             : await OnWrite((CommandRequest)request);

@@ -104,6 +104,13 @@ internal sealed class PipelineSender
             return new PipelineOutcome(Result: null, Failure.NothingDone(ClusterCalls.NoAnswer), inDoubt);
         }
 
+        // Otherwise the command would travel twice, and its refused first attempt could use up the time for attempts.
+        if (_recentPosition.Value is null)
+        {
+            ValueTask<WriteResult> asking = _cluster.Store.WriteAsync(new CommandRequest(Pipelines: [], NewToken()));
+            _recentPosition.Update(await _cluster.WithinMaxWaitAsync(asking, onTimeout: default));
+        }
+
         RequestOutcome outcome = await SendUntilAnsweredAsync(
             request with
             {
