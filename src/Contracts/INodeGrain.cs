@@ -29,7 +29,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetGatewayInvalidations")]
     Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request);
 
-    /// <summary>Publishes or fetches pub/sub messages of Redis clients through the primary.</summary>
+    /// <summary>Fetches pub/sub messages from the primary, or waits for their delivery.</summary>
     [Alias("CallBroker")]
     Task<MessageReply> CallBrokerAsync(MessageRequest request);
 

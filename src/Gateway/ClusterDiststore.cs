@@ -56,7 +56,10 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     public string? NotReadyReason => _nodes.NotReadyReason;
 
     /// <inheritdoc/>
-    public bool HasLostPrimary => _nodes.Availability.HasLostPrimary;
+    public TimeSpan TimeWithoutPrimary => _nodes.TimeWithoutPrimary;
+
+    /// <inheritdoc/>
+    public bool IsIsolated => _nodes.IsIsolated;
 
     private ReadResult UnansweredRead => new(ReadOutcome.Unavailable, Entry: null, Node: "", _router.NoAnswerReason);
 
@@ -194,16 +197,12 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     /// <inheritdoc/>
     public async ValueTask<MessageReply> CallBrokerAsync(MessageRequest request)
     {
-        CallResult<MessageReply> call = request.IsRepeatable
-            ? await _router.ReadAsync(Destination.Primary, SendAsync, IsFinal)
-            : await _router.SendOnceAsync(Destination.Primary, SendAsync);
-        bool mayBeDone = call.Outcome == CallOutcome.NoReply;
-        return call.Reply ?? new MessageReply(mayBeDone ? MessageOutcome.Unknown : MessageOutcome.Unavailable);
-
-        Task<MessageReply> SendAsync(INodeGrain node) => node.CallBrokerAsync(request);
-
-        static bool IsFinal(MessageReply reply) =>
-            reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown);
+        CallResult<MessageReply> call = await _router.ReadAsync(
+            Destination.Primary,
+            node => node.CallBrokerAsync(request),
+            isFinal: static reply => reply.Outcome != MessageOutcome.Unavailable
+        );
+        return call.Reply ?? new MessageReply(MessageOutcome.Unavailable);
     }
 
     private static TimeSpan LimitLongPollWait(TimeSpan wait) => wait < MaxLongPollWait ? wait : MaxLongPollWait;

@@ -47,17 +47,6 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
     }
 
-    /// <summary>Checks published messages, except for their size, which the primary limits.</summary>
-    /// <exception cref="ArgumentException">A message has no channel.</exception>
-    public static void Check(MessageRequest request)
-    {
-        Message?[] messages = request.Messages ?? [];
-        if (messages.Any(static message => message?.Channel is null))
-        {
-            throw new ArgumentException("a message has no channel");
-        }
-    }
-
     /// <summary>Checks the state that a gateway reports.</summary>
     /// <exception cref="ArgumentException">A text is missing, or the report is too large.</exception>
     public static void Check(GatewayStatus status)

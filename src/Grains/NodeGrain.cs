@@ -85,7 +85,7 @@ internal sealed class NodeGrain(
     {
         request = gatewayRequests.CheckQuery(request);
         return gatewayRequests.RefusalIfTooLarge(request, node.Name) is { } refusal
-            ? new QueryResult(Pipelines: null, refusal.Detail)
+            ? new QueryResult(Pipelines: null, refusal.Detail, IsTooLarge: true)
             : await ServingNode().QueryAsync(request);
     }
 
@@ -106,11 +106,8 @@ internal sealed class NodeGrain(
 
     public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => node.QueryOnPrimaryAsync(request);
 
-    public Task<MessageReply> CallBrokerAsync(MessageRequest request)
-    {
-        GatewayRequests.Check(request);
-        return ServingNode().CallBrokerAsync(request).AsTask();
-    }
+    public Task<MessageReply> CallBrokerAsync(MessageRequest request) =>
+        ServingNode().CallBrokerAsync(request).AsTask();
 
     public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
         node.CallBrokerOnPrimaryAsync(request);

@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -31,6 +32,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         {
             ClientCommand client => IsValid(client),
             ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
+            CountSubscribers count => count.Channel?.Length <= Channels.MaxChannelBytes,
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
@@ -54,13 +56,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         try
         {
             ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);
-            return new CommandResult(
-                reply.Outcome,
-                reply.Written.ToArray(),
-                keys.HasRemovedElements,
-                Hits: keys.Hits,
-                Misses: keys.Misses
-            );
+            return new CommandResult(reply.Outcome, reply.Written.ToArray(), Hits: keys.Hits, Misses: keys.Misses);
         }
         catch (TooCostlyException)
         {
@@ -197,6 +193,10 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             case DeleteKeys delete:
                 reply.Integer(delete.Keys.Count(keys.Delete));
                 break;
+            case CountSubscribers count:
+                keys.Publish(new Message(count.Channel, Payload: null, count.IsSharded));
+                reply.Integer(0);
+                break;
             case SetEventFlags events:
                 keys.SetEventFlags(events.Flags);
                 break;
@@ -216,13 +216,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
     {
         var spec = (DataCommandSpec)DataCommands.Table.Find(command.Arguments)!;
         Action<CommandContext> evaluate = spec.Evaluate ?? Scripts.Execute;
-        int writesBefore = keys.WriteCount;
         evaluate(new CommandContext(spec, command, keys, reply, pageBytes, _cursors));
-        if (spec.Has(CommandFlags.Removes) && keys.WriteCount > writesBefore)
-        {
-            keys.HasRemovedElements = true;
-        }
-
         if (!spec.MayWrite && spec.Name != "watch")
         {
             foreach (string key in command.Keys)

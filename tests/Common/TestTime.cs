@@ -90,6 +90,14 @@ internal sealed class TestTime : TimeProvider
         }
     }
 
+    /// <summary>Advances the clock second by second, until a condition holds.</summary>
+    public Task AdvanceUntilAsync(Func<Task<bool>> condition) =>
+        Eventually.TrueAsync(() =>
+        {
+            AdvanceSeconds(1);
+            return condition();
+        });
+
     /// <summary>Advances the clock without firing a timer.</summary>
     public void Advance(TimeSpan by) => Interlocked.Add(ref _moved, by.Ticks);
 

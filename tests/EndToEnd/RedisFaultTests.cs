@@ -41,7 +41,6 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         "LOADING",
         "UNKNOWN",
         "connection lost",
-        "reply lost",
     ];
 
     [SkippableFact]

@@ -61,6 +61,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         await subscriber.AskAsync("SUBSCRIBE __keyspace@0__:count");
         await redis.AskAsync("INCR count");
         Assert.Equal("[message __keyspace@0__:count incrby]", await subscriber.ReadAsync());
+        Assert.Equal("[__keyspace@0__:count :1]", await redis.AskAsync("PUBSUB NUMSUB __keyspace@0__:count"));
 
         await redis.AskAsync("WATCH count");
         await gateway.PostAsync("/", "count", "0");

@@ -80,6 +80,10 @@ internal static class Mutation
                 new SimCluster(seed).RunCollections(faults),
             "NoUnackedPops" or "UnknownPopIsNil" => () => new SimCluster(seed).RunQueues(faults),
             "CommandsRepeatTwice" or "QuerySkipsLease" => () => new SimCluster(seed).RunCommands(faults),
+            "CommandsDoNotWait" or "MessagesNotReplicated" or "LostScriptFails" => () =>
+                FailoverScenarios.RunSingleFault(seed),
+            "GapIgnored" or "PollRepeatsMessages" or "LateWriteOvertakes" => () =>
+                FailoverScenarios.RunRandomFaults(seed),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(faults),
             _ => () => RunLoad(name, seed, faults),
         };

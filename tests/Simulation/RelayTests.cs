@@ -202,20 +202,21 @@ public sealed class RelayTests
     }
 
     [Fact]
-    public void Sentinel_names_the_primary_unless_the_node_relays_or_has_reached_none_for_3_s()
+    public void Sentinel_names_the_primary_unless_the_node_relays_or_is_isolated_for_3_s()
     {
         SimNode cut = ElectMasters();
         Assert.All(_cluster.Nodes.Except([Primary]), node => Assert.Equal(Primary.Name, AskSentinel(node)));
         Assert.Null(Primary.Node!.Locate().Primary);
 
         Cut(cut, Primary);
-        Assert.True(cut.Node!.Locate() is { IsPrimaryLost: false, Primary: null });
+        Assert.Null(cut.Node!.Locate().Primary);
+        Assert.Equal(TimeSpan.Zero, cut.Node.TimeWithoutPrimary);
 
         _cluster.Network.Separate(cut.Name, _cluster.Nodes.Except([cut]).Select(static node => node.Name));
         _cluster.RunFor(TimeSpan.FromSeconds(2.5));
-        Assert.False(cut.Node.Locate().IsPrimaryLost);
+        Assert.False(cut.Node.IsIsolated);
         _cluster.RunFor(TimeSpan.FromSeconds(1));
-        Assert.True(cut.Node.Locate().IsPrimaryLost);
+        Assert.True(cut.Node.IsIsolated);
 
         _cluster.Network.HealLinks();
         _cluster.RunFor(SettlingTime);
@@ -232,7 +233,7 @@ public sealed class RelayTests
 
         _cluster.RunFor(TimeSpan.FromSeconds(4));
 
-        Assert.True(former.Node!.Locate().IsPrimaryLost);
+        Assert.True(former.Node!.IsIsolated);
         Assert.NotEqual(former, Primary);
         Assert.Equal(Primary.Name, AskSentinel(other));
     }

@@ -4,7 +4,7 @@ using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Simulation;
 
-/// <summary>The connection of a session, with all rights and unlimited memory. Its commands do not block.</summary>
+/// <summary>The connection of a session, with all rights and unlimited memory.</summary>
 internal class SimClient : IClient
 {
     private readonly Dispatcher _dispatcher;
@@ -12,18 +12,20 @@ internal class SimClient : IClient
     public SimClient(RedisServices services, bool usesLocalCache = false)
     {
         var address = new IPEndPoint(IPAddress.Loopback, port: 0);
-        var peer = new Peer(
-            address,
-            address,
-            static () => throw new InvalidOperationException("these clients get no pushes"),
-            Gone.Token
-        );
+        var peer = new Peer(address, address, Disconnect: () => IsDisconnected = true, Gone.Token);
         Session = new Session(services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(Session);
     }
 
     /// <summary>Cancelled when the node learns that the client has closed the connection.</summary>
     public CancellationTokenSource Gone { get; } = new();
+
+    /// <summary>True if the process has closed the connection.</summary>
+    public bool IsDisconnected
+    {
+        get => field || Session.IsClosing;
+        private set;
+    }
 
     protected Session Session { get; }
 
@@ -44,6 +46,17 @@ internal class SimClient : IClient
         return Session.Replies.Take();
     }
 
+    /// <summary>Executes commands that have arrived together, and returns the lines of their replies.</summary>
+    public async Task<string[]> SendAsync(params string[] commands) =>
+        SimRedisClients.LinesOf(await DispatchAsync(commands.Select(SimRedisClients.RequestOf)));
+
+    /// <summary>Returns the lines of the pushes that have arrived.</summary>
+    public string[] TakePushes()
+    {
+        _dispatcher.TakePushes(int.MaxValue / 2);
+        return SimRedisClients.LinesOf(Session.Replies.Take());
+    }
+
     public User Authenticate(string name, string? token) => new(name, Prefix: "", Rights.Admin);
 
     public bool TryHold(int furtherBytes, bool isWriteDone = false) => true;
@@ -52,7 +65,13 @@ internal class SimClient : IClient
 
     public void Report(QueuedCommand command) { }
 
-    public virtual Task<bool> WaitAsync(Task task) => throw new NotSupportedException();
+    public virtual async Task<bool> WaitAsync(Task task)
+    {
+        await task;
+        return true;
+    }
 
-    public virtual Task<bool> ConfirmRepliesAsync() => throw new NotSupportedException();
+    public virtual Task<bool> ConfirmRepliesAsync() => Task.FromResult(true);
+
+    public void OnBlockingCommand() { }
 }

@@ -38,6 +38,7 @@ internal sealed partial class SimCluster
     private void CheckQueues()
     {
         AwaitTasks();
+        RunFor(DeferredTask.AckTime); // no jump of the clock shortens this
         QueueClients.Check();
         foreach (SimNode master in Masters)
         {

@@ -29,6 +29,12 @@ internal sealed class SimGateway(
 
     public NodePool<SimNodeConnection> Pool { get; private set; } = null!;
 
+    /// <summary>The clock of the current process.</summary>
+    public SimClock Clock => _clock;
+
+    /// <summary>The current process, as its Redis port sees it; null before the first start.</summary>
+    public SimGatewayStore? Store { get; private set; }
+
     /// <summary>Reads that were served from the cache.</summary>
     public int Hits { get; private set; }
 
@@ -56,6 +62,7 @@ internal sealed class SimGateway(
             logs.CreateLogger(Name)
         );
         _router = new(Pool, _clock, logs.CreateLogger<Router<SimNodeConnection>>());
+        Store = new SimGatewayStore(Pool, _router);
         _position = new RecentPosition(_clock);
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, static _ =>

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Diststore.Core.Nodes;
-using Diststore.Redis.Resp;
 using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;
@@ -166,7 +165,7 @@ internal sealed class SimQueryClients(Pump pump, IReadOnlyList<SimNode> nodes, S
     private void RecordFailure(string key, Access access, string error, long began)
     {
         string code = error.Split(' ')[0];
-        pump.Require(code is "-LOADING" or "-UNKNOWN" || error == $"-{Errors.ReplyLost}", $"a command failed: {error}");
+        pump.Require(code is "-LOADING" or "-UNKNOWN", $"a command failed: {error}");
         if (code != "-LOADING" && access.Written is { } value)
         {
             history.Add(

@@ -1,8 +1,7 @@
 using System.Globalization;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Sessions;
-using Microsoft.Extensions.Logging.Abstractions;
+using Diststore.Server.Redis.Cluster;
 
 namespace Diststore.Simulation;
 
@@ -138,14 +137,8 @@ internal sealed class SimQueueClients(
 
         if (!_ports.TryGetValue(node.Node!, out SimRedisPort? port))
         {
-            var services = new RedisServices(
-                node.Node!,
-                node.Clock,
-                pump.Random,
-                NullLogger.Instance,
-                SimRedisClients.MaxValueBytes
-            );
-            port = new SimRedisPort(node, services);
+            WaitTimes times = pump.Pick([SimRedisClients.ShortTimes, SimRedisClients.UsualTimes]);
+            port = new SimRedisPort(node, SimRedisClients.ServicesOn(node.Node!, node.Clock, pump, times));
             _ports[node.Node!] = port;
         }
 

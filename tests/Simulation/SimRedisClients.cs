@@ -1,7 +1,9 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -20,6 +22,12 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
     /// <summary>The time limit of large commands.</summary>
     public static readonly TimeSpan MaxCommandTime = TimeSpan.FromSeconds(15);
+
+    /// <summary>The default times of a port.</summary>
+    public static readonly WaitTimes UsualTimes = new(FailoverTimeout: TimeSpan.FromSeconds(15), MaxCommandTime);
+
+    /// <summary>With these times, faults make commands fail.</summary>
+    public static readonly WaitTimes ShortTimes = new(FailoverTimeout: WaitTimes.Probe, MaxCommandTime: TimeSpan.Zero);
 
     private const int MaxAmount = 9999;
     private const int MaxPauseMilliseconds = 300;
@@ -51,13 +59,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
                     continue;
                 }
 
-                var services = new RedisServices(
-                    pump.Pick(candidates).Node!,
-                    clock,
-                    pump.Random,
-                    NullLogger.Instance,
-                    MaxValueBytes
-                );
+                RedisServices services = ServicesOn(pump.Pick(candidates).Node!, clock, pump, ShortTimes);
 
                 // Concurrent sessions of one process share requests.
                 int sessions = pump.Random.Next(1, MaxSessionsAtOnce + 1);
@@ -74,12 +76,19 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     public Task<string[]> SendOnceAsync(Node node, string[] commands, int maxValueBytes = MaxValueBytes)
     {
         var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
-        var services = new RedisServices(node, clock, pump.Random, NullLogger.Instance, maxValueBytes)
-        {
-            MaxWaitForLarge = MaxCommandTime,
-        };
-        return SendAsync(new SimClient(services), commands);
+        return new SimClient(
+            ServicesOn(node, clock, pump, ShortTimes with { MaxCommandTime = MaxCommandTime / 2 }, maxValueBytes)
+        ).SendAsync(commands);
     }
+
+    /// <summary>Returns the services of a Redis port. They must be used on the scheduler of the clock.</summary>
+    public static RedisServices ServicesOn(
+        IDiststore store,
+        SimClock clock,
+        Pump pump,
+        WaitTimes times,
+        int maxValueBytes = MaxValueBytes
+    ) => new(store, times, clock, pump.Random, NullLogger.Instance, maxValueBytes);
 
     /// <summary>Splits a command at its spaces.</summary>
     public static RespRequest RequestOf(string command) =>
@@ -99,9 +108,6 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
     private static long NumberOf(string reply) =>
         reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
-
-    private static async Task<string[]> SendAsync(SimClient session, params string[] commands) =>
-        LinesOf(await session.DispatchAsync(commands.Select(RequestOf)));
 
     private Task RunSessionAsync(RedisServices services, int number)
     {
@@ -128,7 +134,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task ReadAsync(SimClient session, string key)
     {
         long began = pump.Now;
-        string[] replies = await SendAsync(session, [.. Enumerable.Repeat($"GET {key}", pump.Random.Next(1, 3))]);
+        string[] replies = await session.SendAsync([.. Enumerable.Repeat($"GET {key}", pump.Random.Next(1, 3))]);
         if (IsAnswered(replies))
         {
             pump.Require(replies[0] == replies[^1], $"reads of one pipeline differ: {string.Join(' ', replies)}");
@@ -142,7 +148,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task AddAsync(SimClient session, string key)
     {
         (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
-        string[] replies = await SendAsync(session, $"INCRBY {key} {amount}", $"GET {key}", $"INCR {key}");
+        string[] replies = await session.SendAsync($"INCRBY {key} {amount}", $"GET {key}", $"INCR {key}");
         if (IsAnswered(replies, key, OperationKind.Add, amount + 1, began))
         {
             long sum = NumberOf(replies[0]);
@@ -162,8 +168,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task ReplaceAsync(SimClient session, string key)
     {
         (long began, long value) = (pump.Now, ++_values << 32);
-        string[] replies = await SendAsync(
-            session,
+        string[] replies = await session.SendAsync(
             $"SET {key} {new string('x', Write.LargeWriteBytes + 1)} GET",
             $"GETDEL {key}", // a long reply, which the sender confirms
             $"SET {key} {value}",
@@ -192,7 +197,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
     private async Task ExpireAsync(SimClient session, string key)
     {
-        string[] replies = await SendAsync(session, $"SET {key} 1", $"EXPIRE {key} 2", $"PTTL {key}");
+        string[] replies = await session.SendAsync($"SET {key} 1", $"EXPIRE {key} 2", $"PTTL {key}");
         pump.Require(
             !IsAnswered(replies) || replies is ["+OK", ":1", ":2000"],
             $"the expiry of {key} is wrong: {string.Join(' ', replies)}"
@@ -202,15 +207,15 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task WatchAsync(SimClient session, string key)
     {
         (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
-        _ = await SendAsync(session, $"GET {key}"); // caches the entry
-        string[] read = await SendAsync(session, $"WATCH {key}", $"GET {key}");
+        _ = await session.SendAsync($"GET {key}"); // caches the entry
+        string[] read = await session.SendAsync($"WATCH {key}", $"GET {key}");
         if (!IsAnswered(read))
         {
             return;
         }
 
         long sum = NumberOf(read[1]) + amount;
-        string[] replies = await SendAsync(session, "MULTI", $"SET {key} {sum}", "EXEC");
+        string[] replies = await session.SendAsync("MULTI", $"SET {key} {sum}", "EXEC");
         if (IsAnswered(replies, key, OperationKind.Swap, sum, began, sum - amount))
         {
             bool isDone = replies[^1] == "+OK";

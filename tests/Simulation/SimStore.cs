@@ -78,7 +78,15 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         });
 
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
-        EnqueueAsync(store => store.AppendAsync(epoch, batch), bytes: batch.CountBytes());
+        EnqueueAsync(
+            store =>
+            {
+                ValueTask<AppendResult> result = store.AppendAsync(epoch, batch);
+                batch = batch with { Messages = null }; // the replay after a crash finds only what is persisted
+                return result;
+            },
+            bytes: batch.CountBytes()
+        );
 
     public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
         EnqueueAsync(store => store.ReconcileLogAsync(epoch, epochs, end));

@@ -5,7 +5,7 @@ internal static class GatewayTimeouts
 {
     /// <summary>
     /// A link that receives nothing for this long is silent. A healthy node replies to a poll four times a second. A
-    /// wrong suspicion costs a hop, and fences the scripts in flight.
+    /// wrong suspicion costs a hop, and fences the commands in flight.
     /// </summary>
     public static readonly TimeSpan Silence = TimeSpan.FromMilliseconds(500);
 

@@ -51,6 +51,7 @@ internal sealed partial class NodePool<TNode>(
     private volatile string[] _joinEndpoints = [];
     private volatile string? _refusal;
     private volatile bool _hasFoundCluster;
+    private long _hadPrimaryAt = time.GetTimestamp(); // volatile
 
     // For round-robin. It begins at random, so that gateways differ. In a race, one link gets two calls in a row.
     private volatile int _nextIndex = random.Next();
@@ -83,6 +84,26 @@ internal sealed partial class NodePool<TNode>(
             ? node.Availability
             : Availability.Unreachable(Refusal ?? NotConnectedReason);
 
+    /// <summary>
+    /// The time for which the gateway has reached no primary. It is unlimited during a <see cref="Refusal"/>, which no
+    /// wait would end.
+    /// </summary>
+    public TimeSpan TimeWithoutPrimary
+    {
+        get
+        {
+            if (Refusal is not null)
+            {
+                return TimeSpan.MaxValue;
+            }
+
+            return Availability.HasLostPrimary ? time.GetElapsedTime(Volatile.Read(ref _hadPrimaryAt)) : TimeSpan.Zero;
+        }
+    }
+
+    /// <summary>True if no node answers.</summary>
+    public bool IsIsolated => FindBestResponder() is null;
+
     private string NotConnectedReason =>
         _hasFoundCluster ? "no node of the cluster answers" : "the gateway has not yet found the cluster";
 
@@ -114,6 +135,11 @@ internal sealed partial class NodePool<TNode>(
             {
                 CheckLinks(stopping);
                 LogIfConnectionChanged();
+                if (!Availability.HasLostPrimary)
+                {
+                    Volatile.Write(ref _hadPrimaryAt, time.GetTimestamp());
+                }
+
                 await Task.Delay(CheckPeriod, time, stopping);
             }
 
@@ -343,7 +369,7 @@ internal sealed partial class NodePool<TNode>(
 
     private void LogIfConnectionChanged()
     {
-        bool isConnected = FindBestResponder() is not null;
+        bool isConnected = !IsIsolated;
         if (isConnected && !_wasConnected)
         {
             LogFound();

@@ -9,8 +9,13 @@ namespace Diststore.Core.Model;
 /// <remarks>Keys and values have been validated. Expected failures are results, never exceptions.</remarks>
 public interface IDiststore
 {
-    /// <summary>True if this process cannot reach the primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
-    bool HasLostPrimary { get; }
+    /// <summary>
+    /// The time for which this process has reached no primary; zero if it does, and before the first election.
+    /// </summary>
+    TimeSpan TimeWithoutPrimary { get; }
+
+    /// <summary>True if this process reaches no other node, so that its clients should go elsewhere.</summary>
+    bool IsIsolated { get; }
 
     /// <inheritdoc cref="INodeAccess.NotReadyReason"/>
     string? NotReadyReason { get; }
@@ -231,6 +236,7 @@ public enum WriteOutcome
 /// The primary's committed position, if the primary has evaluated the write. The sender uses this position as the
 /// <see cref="IdempotencyToken.Position"/> of its next requests.
 /// </param>
+/// <param name="Primary">The incarnation id of the primary, if it has evaluated the write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
     [property: Id(0)] WriteOutcome Outcome,
@@ -242,7 +248,8 @@ public readonly record struct WriteResult(
     [property: Id(6)] int[]? Failed = null,
     [property: Id(7)] bool IsReplay = false,
     [property: Id(8)] PipelineResult[]? Pipelines = null,
-    [property: Id(9)] CommittedPosition? Committed = null
+    [property: Id(9)] CommittedPosition? Committed = null,
+    [property: Id(10)] Guid Primary = default
 )
 {
     /// <summary>True if the write is acknowledged.</summary>

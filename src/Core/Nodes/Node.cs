@@ -38,8 +38,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private const string StoppedMessage = ActiveRequests.StoppedMessage;
 
-    // After this time without a primary, the node reports the master as down to Redis Sentinel clients.
-    private static readonly TimeSpan MaxTimeWithoutPrimary = TimeSpan.FromSeconds(3);
+    // A node that reaches no other one sends its clients away after this time.
+    private static readonly TimeSpan MaxIsolation = TimeSpan.FromSeconds(3);
 
     // The parts of the node. Use a part only on the node's scheduler, unless the part or the used member is marked as
     // thread-safe.
@@ -63,7 +63,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     private readonly VersionReader _versionReader;
     private readonly DamagedStoreRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
-    private readonly PubSubBroker _broker;
     private readonly NamedNodeRouter _namedNodeRouter; // thread-safe
     private readonly RoleChanges _roleChanges;
     private readonly StatusReporter _statusReporter;
@@ -118,7 +117,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         {
             OnViewEntered = OnViewEntered,
             OnDataChanged = OnDataChanged,
-            OnPublished = messages => _broker!.OnCommitted(messages),
         };
         _localLookup = new LocalLookup(_context, _roleManager, cache);
         _keyLister = new KeyLister(_context, _roleManager, cache);
@@ -126,7 +124,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         _observer = new ClusterObserver(_context, _roleManager.Views, locator, PingMemberAsync);
         _poller = new InvalidationPoller(_context, _roleManager, locator);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
-        _broker = new PubSubBroker(_context, _roleManager, locator);
         var queries = new PendingQueries(_context, channel);
         var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, _gatewayFeed);
@@ -204,7 +201,19 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     public Availability Availability => _observer.LatestAvailability;
 
     /// <inheritdoc/>
-    public bool HasLostPrimary => Availability.HasLostPrimary;
+    public TimeSpan TimeWithoutPrimary
+    {
+        get
+        {
+            // Polls notice a lost primary first. But they also fail if it is only slow, so pings must fail too.
+            TimeSpan ofPolls = _poller.FailingTime;
+            TimeSpan ofPings = _observer.IsIsolated ? ofPolls : _observer.PrimarySilence;
+            return ofPolls < ofPings ? ofPolls : ofPings;
+        }
+    }
+
+    /// <inheritdoc/>
+    public bool IsIsolated => _observer.IsIsolated && _poller.FailingTime >= MaxIsolation;
 
     /// <summary>The newest view that this node knows. Any thread.</summary>
     public MasterView? KnownView => _roleManager.Views.Newest;
@@ -267,12 +276,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
         string? primary = KnownView?.Primary.Name;
         PingReply[] others = [.. _observer.LastReplies.Where(reply => reply.Id.Name != Name)];
         bool isRelayed = _context.Relay?.Primary == primary;
-
-        // Polls notice a lost primary first. But they also fail if the primary is only slow, so pings must fail too.
-        bool isSilent = _observer.IsPrimarySilentFor(MaxTimeWithoutPrimary) || _observer.IsIsolated;
         return new RedisLocations(
             HasView: primary is not null,
-            IsPrimaryLost: isSilent && _poller.FailingTime >= MaxTimeWithoutPrimary,
             Primary: isRelayed ? null : Array.Find(others, reply => reply.Id.Name == primary)?.RedisUrl,
             Others: [.. others.Select(static reply => reply.RedisUrl).OfType<string>()]
         );
@@ -353,8 +358,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
     /// <inheritdoc/>
     public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request)
     {
-        var whenStopped = new MessageReply(MessageOutcome.Unknown);
-        return ServeAsync(() => _broker.SendAsync(request), whenStopped, CancellationToken.None);
+        var whenStopped = new MessageReply(MessageOutcome.Unavailable);
+        return ServeAsync(() => _queryPath.CallBrokerAsync(request), whenStopped, CancellationToken.None);
     }
 
     /// <inheritdoc/>
@@ -607,7 +612,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     /// <inheritdoc/>
     public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
-        _context.OnSchedulerAsync(() => _broker.HandleAsync(request));
+        AsPrimaryAsync(
+            primary => primary.Broker.HandleAsync(request),
+            static newestView => new MessageReply(MessageOutcome.Unavailable, View: newestView)
+        );
 
     /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
@@ -730,7 +738,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IRedisLocator, 
 
     private void OnViewEntered()
     {
-        _broker.OnViewEntered();
         _viewEntered.NotifyAll();
         _poller.ResetFailingTime();
         PollSoon();

@@ -81,14 +81,11 @@ internal sealed class RoleManager
     /// <summary>The latest changes of the data that this node serves.</summary>
     public RecentChanges Changes { get; } = new();
 
+    /// <summary>The messages of the latest batches that this master has applied.</summary>
+    public MessageBacklog Backlog { get; } = new();
+
     /// <summary>Called after the data that this node serves may have changed.</summary>
     public Action? OnDataChanged { get; set; }
-
-    /// <summary>
-    /// Called at the primary with the messages that the commands of a committed batch have published. Returns false if
-    /// no process has subscribers.
-    /// </summary>
-    public required Func<Message[], bool> OnPublished { get; init; }
 
     /// <summary>Called after this node has begun to act in a new view.</summary>
     public Action? OnViewEntered { get; set; }
@@ -159,11 +156,17 @@ internal sealed class RoleManager
     }
 
     /// <summary>
-    /// Adds an applied batch to the recent changes. Does nothing on a learner. A learner still serves from its local
-    /// cache, so its recent changes come from <see cref="OnInvalidations"/>.
+    /// Adds an applied batch to the backlog and to the recent changes. A learner still serves from its local cache, so
+    /// its recent changes come from <see cref="OnInvalidations"/> instead.
     /// </summary>
     public void OnApplied(Batch batch)
     {
+        Backlog.Add(batch);
+        if (Primary?.Broker.AwaitsSessions != true)
+        {
+            Backlog.Trim();
+        }
+
         if (Role.IsInSyncMaster())
         {
             Changes.Add(batch);
@@ -210,6 +213,7 @@ internal sealed class RoleManager
 
         _enteredAt = FreshnessTimestamp.Now(_context.Time);
         Learner = null;
+        Backlog.Enter(view.Timeline, _context.State.Applied);
         if (role != NodeRole.Primary)
         {
             Primary?.End();

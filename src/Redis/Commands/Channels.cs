@@ -38,10 +38,6 @@ internal static class Channels
 
     public static bool IsSentinelEvent(byte[] name) => Array.Exists(SentinelEvents, known => Ascii.Equals(name, known));
 
-    /// <summary>Returns the message of a PUBLISH or an SPUBLISH.</summary>
-    public static Message MessageOf(CommandSpec spec, byte[][] arguments) =>
-        new(Channel: arguments[1], Payload: arguments[2], IsSharded: spec.Name == "spublish");
-
     /// <summary>Returns the error if the arguments of a PUBLISH or an SPUBLISH are not allowed, or null.</summary>
     public static string? CheckMessage(string allowedPrefix, byte[][] arguments)
     {
@@ -84,12 +80,12 @@ internal static class Channels
         return null;
     }
 
-    // Runs inside a transaction or a script. The message is sent only after the commit, so the number of its receivers
-    // is not known.
+    // The message is sent only after the commit, so the number of its receivers is not known yet. Outside of
+    // transactions and scripts, the sender fills it in.
     private static void Publish(CommandContext context)
     {
         CommandContext.RequireNoError(CheckMessage(context.Command.Scope?.AllowedPrefix ?? "", context.Arguments));
-        context.Keys.Publish(MessageOf(context.Spec, context.Arguments));
+        context.Keys.Publish(new Message(context.Arguments[1], context.Arguments[2], context.Spec.Name == "spublish"));
         context.Reply.Integer(0);
     }
 }

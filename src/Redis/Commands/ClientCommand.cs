@@ -58,6 +58,8 @@ internal sealed record ClientCommand(
 
     public override bool IsQuery => !Flags.HasFlag(CommandFlags.Write);
 
+    public override bool IsPublish => Flags.HasFlag(CommandFlags.Publish);
+
     public override int SizeBytes
     {
         get

@@ -103,13 +103,7 @@ internal static class CollectionCommands
     /// <summary>Returns the spec of BLPOP, BZPOPMIN or one of their relatives.</summary>
     public static DataCommandSpec BlockingPopSpec(string name, Side side, string waitQueue, Popper popOne)
     {
-        var spec = new DataCommandSpec(
-            name,
-            -3,
-            CommandFlags.Write | CommandFlags.Removes,
-            Evaluate,
-            KeySpec.AllButLast
-        );
+        var spec = new DataCommandSpec(name, -3, CommandFlags.Write, Evaluate, KeySpec.AllButLast);
         return BlockSpec.WithTimeout(spec, waitQueue, timeoutAt: ^1);
 
         // The reply has the key, the element, and its score if it has one.

@@ -18,12 +18,6 @@ internal enum CommandFlags
     /// <summary>It can store more data, so it is refused at the quota (Redis: <c>denyoom</c>).</summary>
     Grows = 4,
 
-    /// <summary>
-    /// It removes elements. Its reply, or that of its script or transaction, may be their only copy, so it is never
-    /// dropped.
-    /// </summary>
-    Removes = 8,
-
     /// <summary>It can take long, read pages or use random numbers.</summary>
     Slow = 16,
 
@@ -42,7 +36,7 @@ internal enum CommandFlags
     /// <summary>It needs the interpreter or the stored scripts.</summary>
     Script = 256 | Scans | Write | Slow,
 
-    /// <summary>It passes a message through the primary.</summary>
+    /// <summary>It publishes a message.</summary>
     Publish = 512 | Write,
 }
 

@@ -17,7 +17,7 @@ internal static class HashCommands
         new("hsetnx", 4, Write | Grows, SetIfAbsent),
         new("hincrby", 4, Write | Grows, Increment),
         new("hincrbyfloat", 4, Write | Grows, IncrementFloat),
-        new("hdel", -3, Write | Removes, RemoveFields),
+        new("hdel", -3, Write, RemoveFields),
         new("hget", 3, Read, static context => WriteValue(context, OpenFields(context), context[2])),
         new("hmget", -3, Read, GetMany),
         new("hexists", 3, Read, HasField),

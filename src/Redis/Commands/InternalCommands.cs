@@ -22,6 +22,17 @@ internal sealed record DeleteKeys([property: Id(0)] string[] Keys) : Command
     public override CostClass Cost => CostClass.Light;
 }
 
+/// <summary>Publishes a message without a payload. No subscriber gets it, but their processes count them.</summary>
+[GenerateSerializer, Immutable, Alias("redis.countsubscribers")]
+internal sealed record CountSubscribers([property: Id(0)] byte[] Channel, [property: Id(1)] bool IsSharded) : Command
+{
+    public override CostClass Cost => CostClass.Light;
+
+    public override bool IsPublish => true;
+
+    public override int SizeBytes => base.SizeBytes + Channel.Length;
+}
+
 /// <summary>Stores the cluster's flags for keyspace events.</summary>
 [GenerateSerializer, Immutable, Alias("redis.seteventflags")]
 internal sealed record SetEventFlags([property: Id(0)] KeyEventMask Flags) : Command;

@@ -27,8 +27,8 @@ internal static class KeyCommands
         new("memory|usage", -3, Pages, MeasureUsage, KeySpec.Second),
         // The result of the pipeline has the version of each key that was read.
         new("watch", -2, ReadAtPrimary, Watch, KeySpec.All),
-        new("del", -2, Write | Removes, Delete, KeySpec.All),
-        new("unlink", -2, Write | Removes, Delete, KeySpec.All),
+        new("del", -2, Write, Delete, KeySpec.All),
+        new("unlink", -2, Write, Delete, KeySpec.All),
         new("rename", 3, Write | ReadsValues, Rename, KeySpec.Two),
         new("renamenx", 3, Write | ReadsValues, RenameIfAbsent, KeySpec.Two),
         new("move", 3, Write | ReadsValues, MoveToDatabase, new KeySpec(First: 1, Count: 2, Step: 0))

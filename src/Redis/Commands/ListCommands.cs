@@ -16,15 +16,15 @@ internal static class ListCommands
         new("rpush", -3, Write | Grows, static context => Push(context, Side.Right)),
         new("lpushx", -3, Write | Grows, static context => Push(context, Side.Left, mustExist: true)),
         new("rpushx", -3, Write | Grows, static context => Push(context, Side.Right, mustExist: true)),
-        new("lpop", -2, Write | Removes, static context => Pop(context, Side.Left)),
-        new("rpop", -2, Write | Removes, static context => Pop(context, Side.Right)),
-        new("lmpop", -4, Write | Removes, PopFromFirstList, KeySpec.NumKeysAt(1)),
-        new("lmove", 5, Write | Removes, MoveBetweenSides, KeySpec.Two),
-        new("rpoplpush", 3, Write | Removes, MoveRightToLeft, KeySpec.Two),
+        new("lpop", -2, Write, static context => Pop(context, Side.Left)),
+        new("rpop", -2, Write, static context => Pop(context, Side.Right)),
+        new("lmpop", -4, Write, PopFromFirstList, KeySpec.NumKeysAt(1)),
+        new("lmove", 5, Write, MoveBetweenSides, KeySpec.Two),
+        new("rpoplpush", 3, Write, MoveRightToLeft, KeySpec.Two),
         BlockingPopSpec("blpop", Side.Left, WaitQueue, PopOne),
         BlockingPopSpec("brpop", Side.Right, WaitQueue, PopOne),
         BlockSpec.WithTimeout(
-            new("blmpop", -5, Write | Removes, PopFromFirstList, KeySpec.NumKeysAt(2)),
+            new("blmpop", -5, Write, PopFromFirstList, KeySpec.NumKeysAt(2)),
             WaitQueue,
             timeoutAt: 1
         ),
@@ -36,8 +36,8 @@ internal static class ListCommands
         new("lpos", -3, Read, FindPositions),
         new("lset", 4, Write | Grows, Set),
         new("linsert", 5, Write | Grows, Insert),
-        new("ltrim", 4, Write | Removes, Trim),
-        new("lrem", 4, Write | Removes, Remove),
+        new("ltrim", 4, Write, Trim),
+        new("lrem", 4, Write, Remove),
     ];
 
     public static void Add(PageTree items, Side side, Item item) =>
@@ -53,12 +53,7 @@ internal static class ListCommands
 
     // The element stays in the destination list, so a lost reply cannot lose it (see UnackedPops).
     private static DataCommandSpec BlockingMoveSpec(string name, int arity, Action<CommandContext> move) =>
-        BlockSpec.WithTimeout(
-            new(name, arity, Write | Removes, move, KeySpec.Two),
-            WaitQueue,
-            timeoutAt: ^1,
-            isMove: true
-        );
+        BlockSpec.WithTimeout(new(name, arity, Write, move, KeySpec.Two), WaitQueue, timeoutAt: ^1, isMove: true);
 
     private static void Push(CommandContext context, Side side, bool mustExist = false)
     {

@@ -13,8 +13,8 @@ internal static class SetCommands
     public static readonly DataCommandSpec[] Specs =
     [
         new("sadd", -3, Write | Grows, Add),
-        new("srem", -3, Write | Removes, RemoveFields),
-        new("spop", -2, Write | Removes, Pop),
+        new("srem", -3, Write, RemoveFields),
+        new("spop", -2, Write, Pop),
         new("smove", 4, Write, Move, KeySpec.Two),
         LengthSpec("scard"),
         new("sismember", 3, Read, HasField),

@@ -14,17 +14,13 @@ internal static class SortedSetCommands
     [
         new("zadd", -4, Write | Grows, static context => Add(context, AddOptions.None)),
         new("zincrby", 4, Write | Grows, static context => Add(context, AddOptions.Increments)),
-        new("zrem", -3, Write | Removes, Remove),
-        new("zpopmin", -2, Write | Removes, static context => Pop(context, Side.Left)),
-        new("zpopmax", -2, Write | Removes, static context => Pop(context, Side.Right)),
-        new("zmpop", -4, Write | Removes, PopFromFirstSet, KeySpec.NumKeysAt(1)),
+        new("zrem", -3, Write, Remove),
+        new("zpopmin", -2, Write, static context => Pop(context, Side.Left)),
+        new("zpopmax", -2, Write, static context => Pop(context, Side.Right)),
+        new("zmpop", -4, Write, PopFromFirstSet, KeySpec.NumKeysAt(1)),
         BlockingPopSpec("bzpopmin", Side.Left, WaitQueue, PopOne),
         BlockingPopSpec("bzpopmax", Side.Right, WaitQueue, PopOne),
-        BlockSpec.WithTimeout(
-            new("bzmpop", -5, Write | Removes, PopFromFirstSet, KeySpec.NumKeysAt(2)),
-            WaitQueue,
-            timeoutAt: 1
-        ),
+        BlockSpec.WithTimeout(new("bzmpop", -5, Write, PopFromFirstSet, KeySpec.NumKeysAt(2)), WaitQueue, timeoutAt: 1),
         LengthSpec("zcard"),
         new("zscore", 3, Read, static context => WriteScore(context, Open(context).ScoreOf(context[2]))),
         new("zmscore", -3, Read, GetScores),

@@ -22,9 +22,9 @@ internal static class SortedSetRanges
         new("zrevrangebylex", -4, Read, static context => Get(context, By.Name, Side.Right)),
         new("zcount", 4, Read, static context => Count(context, By.Score)),
         new("zlexcount", 4, Read, static context => Count(context, By.Name)),
-        new("zremrangebyrank", 4, Write | Removes, static context => Remove(context, By.Rank)),
-        new("zremrangebyscore", 4, Write | Removes, static context => Remove(context, By.Score)),
-        new("zremrangebylex", 4, Write | Removes, static context => Remove(context, By.Name)),
+        new("zremrangebyrank", 4, Write, static context => Remove(context, By.Rank)),
+        new("zremrangebyscore", 4, Write, static context => Remove(context, By.Score)),
+        new("zremrangebylex", 4, Write, static context => Remove(context, By.Name)),
     ];
 
     // Returns the number of members to the left of a bound.

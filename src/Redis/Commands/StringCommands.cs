@@ -30,7 +30,7 @@ internal static class StringCommands
         new("mset", -3, Write | Grows, SetMany, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
         new("msetnx", -3, Write | Grows, SetManyIfAbsent, new KeySpec(First: 1, KeySpec.ToEnd, Step: 2)),
         new("getset", 3, Write | ReadsAndGrows, GetAndSet),
-        new("getdel", 2, Write | ReadsValues | Removes, GetAndDelete),
+        new("getdel", 2, Write | ReadsValues, GetAndDelete),
         new("getex", -2, Write | ReadsValues, GetAndExpire),
         new("append", 3, Write | ReadsAndGrows, static context => Overwrite(context, LengthOf(context), context[2])),
         new("setrange", 4, Write | ReadsAndGrows, SetRange),

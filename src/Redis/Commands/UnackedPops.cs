@@ -12,9 +12,6 @@ namespace Diststore.Redis.Commands;
 /// </summary>
 internal static class UnackedPops
 {
-    /// <summary>The time after which a pop is requeued.</summary>
-    public static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(10);
-
     // The limits of one pop. One step of the deferred task must be able to put all elements back.
     private const int MaxElements = 1000;
     private const int MaxBytes = 2 << 20;
@@ -58,7 +55,7 @@ internal static class UnackedPops
             taken++;
         }
 
-        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), Lifetime);
+        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), DeferredTask.AckTime);
         return taken;
     }
 
@@ -67,7 +64,7 @@ internal static class UnackedPops
     {
         if (keys.ValueOf(KeyOf(id)) is { } state)
         {
-            keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), Lifetime);
+            keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), DeferredTask.AckTime);
         }
     }
 

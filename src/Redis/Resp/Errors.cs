@@ -23,7 +23,6 @@ internal static class Errors
     public const string DataLimitReached =
         "OOM command not allowed when used memory > 'maxmemory': the data has reached Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
-    public const string ReplyLost = "ERR done, but the reply was lost";
 
     private const int MaxQuotedBytes = 128;
     private const int MaxQuotedArguments = 4;

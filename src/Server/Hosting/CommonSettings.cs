@@ -169,6 +169,7 @@ public abstract record CommonSettings
         http.MaxConnections = Limits.MaxConnections;
         http.MaxClientMemory = Limits.MaxClientMemory.Bytes;
         http.MaxWatchers = Limits.MaxWatchers;
+        http.FailoverTimeout = Redis.FailoverTimeout.Value;
         http.MaxCommandTime = Redis.MaxCommandTime.Value;
     }
 

@@ -281,7 +281,7 @@ internal sealed class Dispatcher(Session session)
         KeyScope? scope = dataSpec.Has(CommandFlags.Scans) ? new(database, prefix) : null;
         command.Data = dataSpec.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
         CommandContext.Require(
-            mayBeLarge || !session.Services.Sender.IsLarge(command.Data),
+            mayBeLarge || !session.Services.IsLarge(command.Data),
             "ERR the arguments of this command are too long"
         );
     }
@@ -308,7 +308,10 @@ internal sealed class Dispatcher(Session session)
         try
         {
             bool runsAlways = command.Spec.Has(SessionFlags.Setup) || command.Spec.Has(SessionFlags.NoAuth);
-            CommandContext.Require(runsAlways || !session.HasFailed, Failure.EarlierFailed.Text);
+            CommandContext.Require(
+                runsAlways || !(session.HasFailed || session.Pipelines.IsAbandoned),
+                Failure.EarlierFailed.Text
+            );
             command.Result = command.Spec switch
             {
                 SessionCommandSpec => await RunHandlerAsync(command),
@@ -455,14 +458,14 @@ internal sealed class Dispatcher(Session session)
         }
 
         session.Replies.Raw(result.Reply);
-        return result.Reply is null ? new Failure(Errors.ReplyLost) : null;
+        return null;
     }
 
     private void WriteFailure(QueuedCommand command, Failure failure)
     {
         if (failure.IsClusterFailure)
         {
-            session.Group.LastFailure.Record(session.Services.Cluster.Time);
+            session.OnFailure();
         }
 
         // A client library repeats its setup commands only when it connects again.

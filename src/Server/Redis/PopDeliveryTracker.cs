@@ -5,44 +5,33 @@ using Diststore.Server.Limits;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Connections.Features;
 
 namespace Diststore.Server.Redis;
 
 /// <summary>
 /// Finds out whether a client has <i>taken over</i> (is now responsible for) the elements of its blocking pops. First,
 /// its machine must acknowledge the replies. That the socket has taken them is not enough: a paused process wakes up,
-/// and writes to a client that has left. But only Linux reports TCP acknowledgements. Second, the client sends its next
-/// command, or the wait for it (<see cref="PopDelivery.HoldTime"/>) ends without a failure. Not thread-safe.
+/// and writes to a client that has left. Second, the pop is <i>held</i> until a <see cref="HoldEnd"/>.
+/// <see cref="PopDelivery"/> then decides. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
+/// <param name="socket">Its socket.</param>
 /// <param name="stats">Counts the sent bytes after TLS encryption, as the socket does.</param>
 /// <param name="session">The connection's session.</param>
-/// <param name="time">The clock.</param>
 internal sealed class PopDeliveryTracker(
     ConnectionContext connection,
+    Socket? socket,
     ConnectionStats stats,
-    Session session,
-    TimeProvider time
+    Session session
 )
 {
-    // TCP_INFO and its struct, see tcp(7). SIOCOUTQ would miss the bytes that still wait in Kestrel's buffer.
-    private const int TcpInfoOption = 11;
-    private const int BytesAckedOffset = 120;
-    private const int BytesReceivedOffset = 128;
-    private const byte ClosedState = 7;
-
-    private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(25);
-
-    // If a wait has taken longer, this process was paused, and the client's write may have timed out.
-    private static readonly TimeSpan MaxHoldTime = PopDelivery.HoldTime + TimeSpan.FromSeconds(1);
-
-    private readonly Socket? _socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
+    private readonly Queue<Hold> _holds = new(); // of the replies that were sent, the oldest first
     private TaskCompletionSource<bool>? _nextSendResult; // for the replies that are not being sent yet
-    private TaskCompletionSource<NextStep>? _nextStep; // for the replies that were sent since the last input
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
-    private long _ackedBytes; // at the last check
+    private long _inputs; // how often bytes have arrived
     private long? _lastPopAt; // the timestamp of the last send with elements
+
+    private TimeProvider Time => session.Services.Cluster.Time;
 
     /// <summary>Returns whether the client takes over the replies of the next send.</summary>
     public Task<bool> ConfirmAsync()
@@ -56,17 +45,23 @@ internal sealed class PopDeliveryTracker(
     {
         if (_nextSendResult is not null)
         {
-            _nextStep ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
-            _checking = CheckAsync(sending, _nextSendResult, _nextStep.Task, _checking);
+            var hold = new Hold(_inputs);
+            _holds.Enqueue(hold);
+            _checking = CheckAsync(sending, hold, _nextSendResult, _checking);
             _nextSendResult = null;
         }
     }
 
     /// <summary>Called when bytes arrive from the client.</summary>
-    public void OnInput()
+    public void OnInput() => _inputs++;
+
+    /// <summary>Called when a blocking command begins. It ends the holds of the replies that it may follow.</summary>
+    public void OnBlockingCommand()
     {
-        _nextStep?.SetResult(NextStep.Command);
-        _nextStep = null;
+        while (_holds.TryPeek(out Hold? hold) && hold.InputsBefore < _inputs)
+        {
+            _holds.Dequeue().End.SetResult(HoldEnd.NextPop);
+        }
     }
 
     /// <summary>Waits for all results. The socket must stay open until then.</summary>
@@ -74,105 +69,99 @@ internal sealed class PopDeliveryTracker(
     public Task EndAsync(bool isClosedByServer)
     {
         _nextSendResult?.SetResult(false);
-        _nextStep?.SetResult(isClosedByServer ? NextStep.ClosedByServer : NextStep.ClosedByClient);
+        while (_holds.TryDequeue(out Hold? hold))
+        {
+            hold.End.SetResult(isClosedByServer ? HoldEnd.ClosedByServer : HoldEnd.ClosedByClient);
+        }
+
         return _checking;
     }
 
-    private async Task CheckAsync(Task sending, TaskCompletionSource<bool> result, Task<NextStep> next, Task earlier)
+    private async Task CheckAsync(Task sending, Hold hold, TaskCompletionSource<bool> result, Task earlier)
     {
-        long popAt = time.GetTimestamp();
+        long popAt = Time.GetTimestamp();
         long previousPopAt = _lastPopAt ?? popAt;
         _lastPopAt = popAt;
+        ClientGroup group = session.Group;
+        TimeSpan waitedBefore = group.WaitedTime;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        long sentBytes = stats.SentBytes;
-        bool wasOpenAfterSend = !connection.ConnectionClosed.IsCancellationRequested;
-        long progressAt = time.GetTimestamp();
-        bool wasPaused = false;
-        bool? hasArrived = sending.IsCompletedSuccessfully ? null : false;
-        while (hasArrived is null && time.GetElapsedTime(progressAt) < ClientAccount.MaxStall)
+        bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync(hold);
+        if (hasArrived)
         {
-            long ackedBefore = _ackedBytes;
-            long delayedAt = time.GetTimestamp();
-            await Task.Delay(CheckPeriod, time);
-            wasPaused |= time.GetElapsedTime(delayedAt) >= MaxHoldTime;
-            hasArrived = HasArrived(sentBytes, ifUnknowable: wasOpenAfterSend);
-            progressAt = _ackedBytes > ackedBefore ? time.GetTimestamp() : progressAt;
-        }
-
-        if (hasArrived is null)
-        {
-            connection.Abort(); // otherwise the client could still get an element that was requeued
-        }
-        else if (hasArrived == true)
-        {
-            wasPaused |= await HoldAsync(next);
-
-            // Celery reads the reply only after its previous write. If writes are slow, its next one can still fail.
-            PipelineSender sender = session.Services.Sender;
-            wasPaused |= await HoldAsync(Task.WhenAny(next, sender.LastWrite));
-            if (sender.LastSlowWrite.Age(time) < time.GetElapsedTime(popAt))
-            {
-                wasPaused |= await HoldAsync(next);
-            }
+            await HoldAsync(hold, group, waitedBefore);
         }
 
         var delivery = new PopDelivery(
-            hasArrived == true,
-            next.IsCompleted ? await next : NextStep.Silence,
-            wasPaused,
-            time.GetElapsedTime(popAt),
-            time.GetElapsedTime(previousPopAt),
-            TimeSinceFailure()
+            hasArrived,
+            hold.End.Task.IsCompleted ? await hold.End.Task : HoldEnd.Time,
+            hold.WasPaused,
+            OwnFailure: session.LastFailure.Age(Time),
+            GroupFailure: group.LastFailure.Age(Time),
+            Reply: Time.GetElapsedTime(popAt),
+            PreviousReply: Time.GetElapsedTime(previousPopAt)
         );
         result.SetResult(!delivery.MustRequeue());
         await earlier;
     }
 
-    // Waits for a task, at most for HoldTime. Returns true if this process was paused meanwhile.
-    private async Task<bool> HoldAsync(Task until)
+    // The time in which a command of the group waits does not count, because that command can still fail. Under a
+    // steady overload, the hold ends as if one command had waited for as long as it may.
+    private async Task HoldAsync(Hold hold, ClientGroup group, TimeSpan waitedBefore)
     {
-        long began = time.GetTimestamp();
-        await until.WaitAsync(PopDelivery.HoldTime, time).IgnoreFailure();
-        return time.GetElapsedTime(began) >= MaxHoldTime;
+        TimeSpan maxWaited = session.Services.Cluster.Times.MaxWait;
+        TimeSpan held = TimeSpan.Zero;
+        TimeSpan due = WaitTimes.PopHold;
+        while (held < due && !hold.End.Task.IsCompleted)
+        {
+            TimeSpan step = due - held < WaitTimes.PopHold ? due - held : WaitTimes.PopHold;
+            long began = Time.GetTimestamp();
+            await hold.End.Task.WaitAsync(step, Time).IgnoreFailure();
+            hold.WasPaused |= Time.GetElapsedTime(began) >= WaitTimes.PopHoldWithPause;
+            held += step;
+            TimeSpan waited = group.WaitedTime - waitedBefore;
+            due = WaitTimes.PopHold + (waited < maxWaited ? waited : maxWaited);
+        }
     }
 
-    private TimeSpan TimeSinceFailure()
+    // Returns whether the client's machine has all that was sent so far.
+    private async Task<bool> WaitForArrivalAsync(Hold hold)
     {
-        ClusterCalls cluster = session.Services.Cluster;
-        TimeSpan[] ages = [cluster.LastFailure.Age(time), session.Group.LastFailure.Age(time)];
-        return cluster.Store.HasLostPrimary ? TimeSpan.Zero : ages.Min();
+        long sentBytes = stats.SentBytes;
+        bool wasOpenAfterSend = !connection.ConnectionClosed.IsCancellationRequested;
+        long progressAt = Time.GetTimestamp();
+        long ackedBefore = 0;
+        while (Time.GetElapsedTime(progressAt) < ClientAccount.MaxStall)
+        {
+            long began = Time.GetTimestamp();
+            await Task.Delay(WaitTimes.PopCheckPeriod, Time);
+            hold.WasPaused |= Time.GetElapsedTime(began) >= WaitTimes.PopHoldWithPause;
+            if (TcpInfo.Of(socket) is not { AckedBytes: { } acked } tcp)
+            {
+                return wasOpenAfterSend;
+            }
+
+            // Input after the reply carries the acknowledgement, so a reset that follows it, as from Jedis, is harmless.
+            if (acked >= sentBytes || tcp.IsClosed)
+            {
+                return acked >= sentBytes;
+            }
+
+            progressAt = acked > ackedBefore ? Time.GetTimestamp() : progressAt;
+            ackedBefore = acked;
+        }
+
+        connection.Abort(); // otherwise the client could still get an element that was requeued
+        return false;
     }
 
-    // Returns null if the acknowledgement can still come.
-    private bool? HasArrived(long sentBytes, bool ifUnknowable)
+    // The hold of the replies of one send.
+    private sealed class Hold(long inputsBefore)
     {
-        if (!OperatingSystem.IsLinux() || _socket is null)
-        {
-            return ifUnknowable;
-        }
+        public long InputsBefore => inputsBefore;
 
-        Span<byte> info = stackalloc byte[BytesReceivedOffset + sizeof(long)];
-        try
-        {
-            _socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfoOption, info);
-        }
-        catch (Exception exception) when (exception is ObjectDisposedException or SocketException)
-        {
-            return exception is SocketException && ifUnknowable; // an aborted connection has no socket
-        }
+        public TaskCompletionSource<HoldEnd> End { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-        // The client has sent a command, so zero means that the kernel lacks these counters, as gVisor does.
-        if (BitConverter.ToInt64(info[BytesReceivedOffset..]) == 0)
-        {
-            return ifUnknowable;
-        }
-
-        _ackedBytes = BitConverter.ToInt64(info[BytesAckedOffset..]);
-        if (_ackedBytes >= sentBytes)
-        {
-            return true;
-        }
-
-        return info[0] == ClosedState ? false : null;
+        /// <inheritdoc cref="PopDelivery.WasPaused"/>
+        public bool WasPaused { get; set; }
     }
 }

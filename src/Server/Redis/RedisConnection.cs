@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
+using System.Net.Sockets;
 using Diststore.Core.Concurrency;
 using Diststore.Redis.Resp;
 using Diststore.Server.Access;
@@ -24,9 +25,6 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
     // Limits the waiting commands even if memory is left, so that their size fits into an int.
     private const int MaxBacklogBytes = 1 << 30;
-
-    /// <summary>The pause after which a connection asks for refused memory again.</summary>
-    public static readonly TimeSpan MemoryRetryPause = TimeSpan.FromMilliseconds(50);
 
     private readonly ConnectionContext _connection;
     private readonly ConnectionServices _connectionServices;
@@ -52,20 +50,20 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _connection = connection;
         _connectionServices = connectionServices;
         _tracked = connection.Features.GetRequiredFeature<TrackedConnection>();
-        _stopping = connection
-            .Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>()
-            .ConnectionClosedRequested;
+        _stopping = Services.Cluster.Stopping;
+        Socket? socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
         _reader = new RespReader(Services.MaxValueBytes, totalBytes => TryHold(totalBytes - _reader!.HeldBytes));
         var peer = new Peer(
             (IPEndPoint)connection.RemoteEndPoint!,
             connection.LocalEndPoint!,
             Disconnect: () => ThreadPool.UnsafeQueueUserWorkItem(_ => connection.Abort(), state: null),
             connection.ConnectionClosed,
-            Wake: () => Input.CancelPendingRead()
+            Wake: () => Input.CancelPendingRead(),
+            IsSocketClosing: () => TcpInfo.Of(socket) is { IsEstablished: false }
         );
         _session = new Session(Services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(_session);
-        _popDeliveryTracker = new PopDeliveryTracker(connection, _tracked.Stats, _session, Time);
+        _popDeliveryTracker = new PopDeliveryTracker(connection, socket, _tracked.Stats, _session);
         Services.Sessions[_session.Id] = _session;
     }
 
@@ -103,6 +101,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             // The client has gone, or the connection was aborted: at a limit, or because its access token was revoked.
             _isAborted = exception is OperationCanceledException;
+            if (_isAborted)
+            {
+                _session.OnFailure();
+            }
         }
     }
 
@@ -188,6 +190,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public Task<bool> ConfirmRepliesAsync() => _popDeliveryTracker.ConfirmAsync();
 
+    public void OnBlockingCommand() => _popDeliveryTracker.OnBlockingCommand();
+
     private bool TryHold(int furtherBytes, ReservationMode mode)
     {
         long missing = Math.Max(0, HeldBytes + furtherBytes - _reservedBytes);
@@ -244,7 +248,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             Send();
             if (hasMemory == false)
             {
-                await read.WaitAsync(MemoryRetryPause, Time).IgnoreFailure();
+                await read.WaitAsync(WaitTimes.RetryPause, Time).IgnoreFailure();
             }
         }
 
@@ -355,7 +359,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             if (_hasOutputEnded || _stopping.IsCancellationRequested)
             {
                 endingSince ??= Time.GetTimestamp();
-                if (Time.GetElapsedTime(endingSince.Value) >= ClusterCalls.MaxWait)
+                if (Time.GetElapsedTime(endingSince.Value) >= WaitTimes.Drain)
                 {
                     _session.IsClosing = true;
                     break;
@@ -432,7 +436,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         Task sending = _sending;
         while (_reader.IsAuthenticated && !await WaitAsync(sending) && !sending.IsCompleted && !_hasInputEnded)
         {
-            await sending.WaitAsync(MemoryRetryPause, Time).IgnoreFailure();
+            await sending.WaitAsync(WaitTimes.RetryPause, Time).IgnoreFailure();
         }
 
         await sending;

@@ -61,6 +61,7 @@ public static class RedisServer
         ArgumentNullException.ThrowIfNull(builder);
         builder.Services.TryAddSingleton(services => new RedisServices(
             store(services),
+            WaitTimesOf(services.GetRequiredService<ServerOptions>()),
             services.GetService<TimeProvider>() ?? TimeProvider.System,
             Random.Shared,
             services.GetRequiredService<ILogger<RedisServices>>(),
@@ -69,7 +70,6 @@ public static class RedisServer
         )
         {
             AllowsFlush = allowsFlush,
-            MaxWaitForLarge = 2 * services.GetRequiredService<ServerOptions>().MaxCommandTime,
             YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
         });
@@ -78,6 +78,8 @@ public static class RedisServer
         builder.Services.TryAddSingleton<ConnectionServices>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
     }
+
+    private static WaitTimes WaitTimesOf(ServerOptions options) => new(options.FailoverTimeout, options.MaxCommandTime);
 
     private static Func<ValueTask> YieldOn(ClientScheduler scheduler) => async () => await scheduler.Yield();
 

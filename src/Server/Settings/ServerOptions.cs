@@ -63,6 +63,9 @@ public sealed class ServerOptions
     /// <summary>The time limit of a large Redis command; default 15 seconds.</summary>
     public TimeSpan MaxCommandTime { get; set; } = TimeSpan.FromSeconds(15);
 
+    /// <summary>The time for which Redis commands wait for a primary; default 15 seconds.</summary>
+    public TimeSpan FailoverTimeout { get; set; } = TimeSpan.FromSeconds(15);
+
     /// <summary>True if requests need an access token.</summary>
     internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 

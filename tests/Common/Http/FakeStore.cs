@@ -491,7 +491,9 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     /// <summary>Whether writes are possible.</summary>
     public Availability Availability { get; set; } = Availability.Joined;
 
-    public bool HasLostPrimary => Availability.HasLostPrimary;
+    public TimeSpan TimeWithoutPrimary => TimeSpan.Zero;
+
+    public bool IsIsolated => false;
 
     public ValueTask<RoleResult> StartMaintenanceAsync(
         string node,

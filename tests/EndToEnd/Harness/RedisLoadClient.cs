@@ -149,16 +149,6 @@ internal sealed class RedisLoadClient : IDisposable
 
             // This says nothing about the value: the key may have changed between WATCH and GET.
             ("exec", "nil") => ("refused", null),
-
-            // The checker accepts any sum with this outcome, but the increment must count.
-            ("incrby", "-ERR done, but the reply was lost") => (
-                "reply lost",
-                done with
-                {
-                    Outcome = OperationOutcome.Absent,
-                }
-            ),
-            (_, "-ERR done, but the reply was lost") => ("reply lost", unknown),
             (_, "lost") => ("connection lost", unknown),
             _ when reply.StartsWith("-UNKNOWN ", StringComparison.Ordinal) => ("UNKNOWN", unknown),
             _ when reply.StartsWith("-LOADING ", StringComparison.Ordinal) => ("LOADING", null),

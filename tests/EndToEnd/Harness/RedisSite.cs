@@ -23,7 +23,6 @@ internal sealed class RedisSite : IDisposable
     [
         "LOADING",
         "UNKNOWN",
-        "the reply was lost",
         "RedisConnectionException",
         "RedisTimeoutException",
     ];

@@ -143,11 +143,11 @@ public sealed class ClusterDiststoreTests
 
         nodes.Report("b", static state => state with { Availability = Availability.Unreachable("cut off") });
         Assert.Equal("b", Chosen());
-        Assert.True(nodes.Store is { NotReadyReason: null, HasLostPrimary: true });
+        Assert.True(nodes.Pool is { NotReadyReason: null, Availability.HasLostPrimary: true });
 
         nodes.Report("a");
         Assert.Equal("a", Chosen());
-        Assert.False(nodes.Store.HasLostPrimary);
+        Assert.False(nodes.Pool.Availability.HasLostPrimary);
     }
 
     [Fact]

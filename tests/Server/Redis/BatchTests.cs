@@ -143,36 +143,21 @@ public sealed class BatchTests
     }
 
     [Fact]
-    public void A_record_keeps_removed_elements_even_if_it_must_save_room()
+    public void A_record_keeps_all_replies()
     {
         string element = new('e', 100_000);
         Ask($"RPUSH list {element}");
-        Ask("SET text x");
-        _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
-        CommandRequest pipeline = Pipeline("GET text", "LPOP list");
-        Evaluate(pipeline);
+        Ask($"SET text {element}");
+        CommandRequest pipeline = Pipeline("GETSET text x", "GET text", "LPOP list");
+        PipelineResult first = Evaluate(pipeline)[0].Evaluation!.Pipelines![0];
 
         PipelineResult replay = Evaluate(pipeline)[0].Evaluation!.Pipelines![0];
 
-        Assert.Null(replay.Results[0].Reply);
-        Assert.Contains(element, Encoding.ASCII.GetString(replay.Results[1].Reply!), StringComparison.Ordinal);
-    }
-
-    [Theory]
-    [InlineData("RPUSH key e", "'ltrim','key',1,0")]
-    [InlineData("RPUSH key e", "'lrem','key',0,'e'")]
-    [InlineData("SADD key e", "'srem','key','e'")]
-    [InlineData("HSET key e 1", "'hdel','key','e'")]
-    [InlineData("ZADD key 1 e", "'zrem','key','e'")]
-    [InlineData("ZADD key 1 e", "'zremrangebyscore','key',0,1")]
-    public void A_record_keeps_the_reply_of_a_script_that_has_removed_elements(string fill, string removal)
-    {
-        Ask(fill);
-        _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsHalfFull = true } };
-        CommandRequest pipeline = Pipeline($"EVAL redis.call({removal});return'e' 0");
-        Evaluate(pipeline);
-
-        Assert.Equal("$1\r\ne\r\n"u8.ToArray(), Evaluate(pipeline)[0].Evaluation!.Pipelines![0].Results[0].Reply);
+        Assert.Equal(3, replay.Results.Length);
+        Assert.Equal(
+            first.Results.Select(static result => result.Reply),
+            replay.Results.Select(static result => result.Reply)
+        );
     }
 
     [Fact]

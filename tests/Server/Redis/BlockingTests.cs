@@ -178,25 +178,19 @@ public sealed class BlockingTests
 
     [Theory]
     [InlineData("BLPOP k 0", 2, "[k a]")]
-    [InlineData("BLPOP k 0.01", int.MaxValue, "-LOADING ")]
-    public async Task A_missing_primary_is_hidden_while_time_remains(string command, int refusals, string expected)
+    [InlineData("BLPOP k 0.01", int.MaxValue, "*-1")]
+    public async Task A_missing_primary_is_hidden(string command, int refusals, string expected)
     {
         await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
             OnWrite = async request =>
-            {
-                if (!IsAttempt(request) || ++_attempts > refusals)
-                {
-                    return await node.WriteAsync(request);
-                }
-
-                _time.Advance(ClusterCalls.MaxWait);
-                return new WriteResult(WriteOutcome.Unavailable, default, "", "no primary");
-            },
+                IsAttempt(request) && ++_attempts <= refusals
+                    ? SlowStore.RefuseForGood(_time)
+                    : await node.WriteAsync(request),
         });
         using Wire client = await server.ConnectAsync();
 
-        Assert.StartsWith(expected, (await client.SendAsync("RPUSH k a", command))[1], StringComparison.Ordinal);
+        Assert.Equal([":1", expected], await client.SendAsync("RPUSH k a", command));
     }
 
     [Fact]

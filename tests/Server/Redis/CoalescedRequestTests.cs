@@ -5,7 +5,6 @@ using Diststore.Core.Nodes;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -14,8 +13,6 @@ namespace Diststore.Server.Tests.Redis;
 /// </summary>
 public sealed class CoalescedRequestTests : IAsyncLifetime
 {
-    private static readonly WriteResult Unknown = new(WriteOutcome.Unknown, Version: default, Node: "");
-
     private readonly TestTime _time = new();
     private readonly TaskCompletionSource _firstMayEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly List<CommandRequest> _requests = []; // without the first one; guarded by itself
@@ -32,7 +29,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
         _write = request => Node.WriteAsync(request).AsTask();
         var isFirstSent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var store = new SlowStore(Node) { OnWrite = OnWriteAsync };
-        _services = new RedisServices(store, _time, Random.Shared, NullLogger.Instance, Command.MaxBytes);
+        _services = TestServer.ServicesOn(store, _time);
         _ = SendAsync("SET first 1");
         await isFirstSent.Task.WaitAsync(Eventually.Timeout);
 
@@ -106,7 +103,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_record_keeps_the_replies_of_each_pipeline_within_a_limit_of_its_own()
+    public async Task The_record_keeps_all_replies_and_a_long_reply_of_a_query_ends_its_pipeline()
     {
         await Node.WriteAsync(new Write("long", new byte[5000]));
         await Node.WriteAsync(new Write("short", new byte[3000]));
@@ -125,7 +122,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
 
         string[] replies = await Task.WhenAll(pipelines);
 
-        Assert.Equal([":1 $3000", "lost lost", ":3 $3000"], replies);
+        Assert.Equal([":1 $3000", ":2", ":3 $3000"], replies);
     }
 
     [Fact]
@@ -163,14 +160,13 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
             isSent.SetResult();
             return await lostReply.Task;
         };
-        using var gone = new CancellationTokenSource();
-        Task<string>[] pipelines = [SendAsync(["INCR gone"], gone.Token), SendAsync("INCR stays")];
+        var gone = new FakeWaitingClient(_services) { HasLeft = true };
+        Task<string>[] pipelines = [SendAsync(["INCR gone"], gone), SendAsync("INCR stays")];
         _firstMayEnd.SetResult();
         await isSent.Task.WaitAsync(Eventually.Timeout);
 
-        await gone.CancelAsync();
-        await _time.FireAsync(ClusterCalls.MaxWaitWithoutClient);
-        lostReply.SetResult(Unknown);
+        _time.Advance(WaitTimes.Delayed);
+        lostReply.SetResult(SlowStore.Unknown);
         string[] replies = await Task.WhenAll(pipelines);
 
         Assert.Equal([expected, ":1"], replies);
@@ -178,30 +174,44 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
         Assert.Equal(":2", await SendAsync("INCR stays"));
     }
 
+    // Each letter is the primary that answers a fence. The first attempt goes to the primary a.
     [Theory]
-    [InlineData(true, ":7")]
-    [InlineData(false, "LOADING")]
-    public async Task After_an_unknown_outcome_a_script_is_not_sent_again_and_the_other_pipelines_count_once(
-        bool wasDone,
+    [InlineData("b", 0, ":1")]
+    [InlineData("aabb", 0, ":1")]
+    [InlineData("a", 11, ":1")]
+    [InlineData("bc", 0, "LOADING")]
+    [InlineData("b", 11, "LOADING")]
+    public async Task A_lost_script_goes_soon_and_to_one_further_primary_and_other_pipelines_always(
+        string fencingPrimaries,
+        int seconds,
         string expected
     )
     {
+        var fencers = new Queue<char>(fencingPrimaries);
+        char primary = 'a';
         _write = async request =>
         {
-            bool isFirstAttempt = request.HasScript && !request.IsRepeat;
-            WriteResult result = wasDone || !isFirstAttempt ? await Node.WriteAsync(request) : Unknown;
-            return isFirstAttempt ? Unknown : result;
+            if (request.IsRepeat)
+            {
+                primary = fencers.Dequeue();
+            }
+            else if (request.HasScript && fencers.Count > 0)
+            {
+                _time.Advance(TimeSpan.FromSeconds(seconds));
+                return SlowStore.Unknown;
+            }
+
+            WriteResult result = await Node.WriteAsync(request);
+            return primary == 'a' ? result : result with { Primary = new Guid(new string(primary, 32)) };
         };
-        Task<string>[] pipelines = [SendAsync("EVAL return(7) 0"), SendAsync("INCR n")];
+        Task<string>[] pipelines = [SendAsync("EVAL return(redis.call('incr','runs')) 0"), SendAsync("INCR n")];
         _firstMayEnd.SetResult();
-        await _time.FireAsync(ClusterCalls.RetryPause);
 
         string[] replies = await Task.WhenAll(pipelines);
 
         Assert.Equal([expected, ":1"], replies);
-        Assert.Single(_requests, static request =>
-            request.HasScript && request.IdempotencyToken!.Attempt != Attempt.Fence
-        );
+        Assert.Empty(fencers);
+        Assert.True((await Node.WriteAsync(_requests[0])).IsReplay); // the first attempt arrives late
     }
 
     [Fact]
@@ -209,27 +219,21 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     {
         Task<string> quick = SendAsync("INCR quick");
 
-        await _services
-            .Sender.WriteAsync([TestCommands.Parse("INCR slow")], expectedCost: CommandLimits.Normal.Time)
-            .WaitAsync(Eventually.Timeout);
+        await new FakeWaitingClient(_services).WriteAsync(["INCR slow"], expectedCost: CommandLimits.Normal.Time);
 
         Assert.Equal(["slow"], Assert.Single(_requests).ListKeys());
         _firstMayEnd.SetResult();
         Assert.Equal(":1", await quick);
     }
 
-    private Task<string> SendAsync(params string[] commands) => SendAsync(commands, CancellationToken.None);
+    private Task<string> SendAsync(params string[] commands) => SendAsync(commands, new FakeWaitingClient(_services));
 
     // Returns the first word of each reply, or of the pipeline's error.
-    private async Task<string> SendAsync(string[] commands, CancellationToken clientGone)
+    private static async Task<string> SendAsync(string[] commands, FakeWaitingClient client)
     {
-        PipelineOutcome outcome = await _services
-            .Sender.WriteAsync([.. commands.Select(TestCommands.Parse)], clientGone: clientGone)
-            .WaitAsync(Eventually.Timeout, CancellationToken.None);
-        return outcome.Failure?.Code
-            ?? string.Join(' ', outcome.Result!.Results.Select(static result => FirstWord(result.Reply)));
+        PipelineOutcome outcome = await client.WriteAsync(commands);
+        return outcome.Failure?.Code ?? string.Join(' ', outcome.Result!.Results.Select(FirstWord));
 
-        static string FirstWord(byte[]? reply) =>
-            reply is null ? "lost" : Encoding.Latin1.GetString(reply).Split(' ', '\r')[0];
+        static string FirstWord(CommandResult result) => Encoding.Latin1.GetString(result.Reply!).Split(' ', '\r')[0];
     }
 }

@@ -11,7 +11,7 @@ public sealed class DeferredTaskTests
 {
     private const int TaskFailed = 62; // event id of the log
 
-    private readonly TestTime _time = new() { Runs = true };
+    private readonly TestTime _time = new();
 
     [Theory]
     [InlineData("DEL list")]
@@ -78,9 +78,7 @@ public sealed class DeferredTaskTests
         await LoseJobAsync(server, "small");
         Assert.Empty(await server.KeysAsync());
 
-        _time.JumpWall(UnackedPops.Lifetime);
-
-        await Eventually.TrueAsync(async () => await server.KeysAsync() is ["large", "small"]);
+        await _time.AdvanceUntilAsync(async () => await server.KeysAsync() is ["large", "small"]);
     }
 
     [Fact]
@@ -91,15 +89,13 @@ public sealed class DeferredTaskTests
         for (int i = 0; i < Damaged; i++)
         {
             await server.Node.WriteAsync(
-                new Write(UnackedPops.KeyOf($"0/{i}"), [0x80], TimeToLive: UnackedPops.Lifetime)
+                new Write(UnackedPops.KeyOf($"0/{i}"), [0x80], TimeToLive: DeferredTask.AckTime)
             );
         }
 
         await LoseJobAsync(server, "jobs");
 
-        _time.JumpWall(UnackedPops.Lifetime);
-
-        await Eventually.TrueAsync(async () => await server.KeysAsync() is ["jobs"]);
+        await _time.AdvanceUntilAsync(async () => await server.KeysAsync() is ["jobs"]);
         Assert.Equal(Damaged, server.Log.AllOf(TaskFailed).Length);
         Assert.Equal(Damaged, (await server.UnackedPopsAsync()).Length);
         server.Log.TakeErrors();
@@ -112,12 +108,11 @@ public sealed class DeferredTaskTests
         await using TestServer server = await TestServer.StartAsync(nodeTime: _time, disk: store =>
             Spy.On(store, AddBacklog)
         );
+        await server.RunElsewhereAsync("SET first 1");
+        await _time.AdvanceUntilAsync(() => Task.FromResult(backlogs == 0b1111));
         await LoseJobAsync(server, "jobs");
-        await Eventually.TrueAsync(() => backlogs == 0b1111);
 
-        _time.JumpWall(UnackedPops.Lifetime);
-
-        await Eventually.TrueAsync(async () => await server.KeysAsync() is ["jobs"]);
+        await _time.AdvanceUntilAsync(async () => await server.KeysAsync() is ["first", "jobs"]);
 
         // Each search in the other indexes finds as much as it asks for.
         object? AddBacklog(object?[] arguments, object? result)

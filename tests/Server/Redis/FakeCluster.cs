@@ -3,19 +3,19 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>A cluster without a node, whose clock stands still. It only opens broker sessions.</summary>
 internal sealed class FakeCluster : IDiststore, IMessageBus
 {
-    public FakeCluster() =>
-        RedisServices = new RedisServices(this, new TestTime(), Random.Shared, NullLogger.Instance, Command.MaxBytes);
+    public FakeCluster() => RedisServices = TestServer.ServicesOn(this, new TestTime());
 
     public RedisServices RedisServices { get; }
 
-    public bool HasLostPrimary { get; set; }
+    public TimeSpan TimeWithoutPrimary { get; set; }
+
+    public bool IsIsolated { get; set; }
 
     public string? NotReadyReason => null;
 
@@ -30,10 +30,10 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 
     public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
 
-    /// <summary>Opens a broker session, whose first poll never ends.</summary>
+    /// <summary>Opens a broker session, whose next poll never ends.</summary>
     public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request) =>
-        request.Kind == MessageRequestKind.Join
-            ? new(new MessageReply(MessageOutcome.Done))
+        request.IsUrgent
+            ? new(new MessageReply(MessageOutcome.Done, Messages: []))
             : new(new TaskCompletionSource<MessageReply>().Task);
 
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(

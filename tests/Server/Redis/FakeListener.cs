@@ -70,5 +70,7 @@ internal sealed class FakeListener : IClient
 
     public Task<bool> ConfirmRepliesAsync() => throw new NotSupportedException();
 
+    public void OnBlockingCommand() => throw new NotSupportedException();
+
     private string TakeReplies() => Encoding.Latin1.GetString(Session.Replies.Take()).ReplaceLineEndings(" ").TrimEnd();
 }

@@ -2,7 +2,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
@@ -132,39 +131,36 @@ public sealed class FlushTests
         string reason = await server.Log.FirstAsync(HasEnded).WaitAsync(Eventually.Timeout);
         gate.SetResult();
 
-        Assert.Contains("the client has gone", reason, StringComparison.Ordinal);
+        Assert.Contains("nothing was done", reason, StringComparison.Ordinal);
         Assert.Equal(Page, (await server.KeysAsync()).Length);
     }
 
     [Theory]
-    [InlineData("SET 00000 old", 1)] // an earlier write of the client
-    [InlineData("PING", 3)] // the second page of the flush
-    public async Task A_pipeline_with_an_unknown_outcome_does_nothing_after_the_flush(string before, int lostRequest)
+    [InlineData("SET 00000 old", 1, "+OK")] // an earlier write of the client
+    [InlineData("PING", 3, "-UNKNOWN")] // the second page of the flush
+    public async Task A_pipeline_with_an_unknown_outcome_does_nothing_after_a_flush(
+        string before,
+        int lostRequest,
+        string reply
+    )
     {
         var time = new TestTime { Runs = true };
-        CommandRequest? late = null;
         int requests = 0;
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
-            {
-                if (++requests != lostRequest)
-                {
-                    return await node.WriteAsync(request);
-                }
-
-                late = request;
-                time.Advance(ClusterCalls.MaxWait);
-                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
-            },
-        });
+        var lost = new LostWrite(time, _ => ++requests == lostRequest);
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: lost.StoreOf);
         await FillAsync(server.Node, "redis/1/", 0, Page + 1);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("SELECT 1", before);
+        if (lost.Request is not null)
+        {
+            lost.LetFencePass();
+        }
 
+        Assert.Equal(reply, (await client.AskAsync("FLUSHDB")).Split(' ')[0]);
+        lost.LetFencePass();
         Assert.Equal("+OK", await client.AskAsync("FLUSHDB"));
         await FillAsync(server.Node, "redis/1/", Page, 1);
-        await server.Node.WriteAsync(late!);
+        await server.Node.WriteAsync(lost.Request!);
 
         Assert.Equal([$"redis/1/{Page:00000}"], await server.KeysAsync());
     }

@@ -166,7 +166,7 @@ public sealed class KeyEventTests
         using Wire subscriber = await SubscribeAsync(server);
 
         await server.RunElsewhereAsync("BRPOP jobs 0", attemptId: "0/lost");
-        await server.RedisServices.Sender.WriteAsync([UnackedPops.RequeueNow("0/lost")]);
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/lost", isDelivered: Task.FromResult(false));
 
         Assert.Equal(["0 jobs rpop", "0 jobs rpush"], await TakeEventsAsync(client, subscriber));
     }
@@ -246,7 +246,7 @@ public sealed class KeyEventTests
     {
         var portTime = new TestTime { Runs = true };
         var arrived = new ConcurrentQueue<Message>();
-        long eventSwitch = 0;
+        bool wantsEvents = false;
         await using TestServer server = await TestServer.StartAsync(portTime: portTime, store: node => new SlowStore(
             node
         )
@@ -255,7 +255,10 @@ public sealed class KeyEventTests
             {
                 MessageReply reply = await node.CallBrokerAsync(request);
                 Array.ForEach(reply.Messages ?? [], arrived.Enqueue);
-                Volatile.Write(ref eventSwitch, request.EventSwitch);
+                Volatile.Write(
+                    ref wantsEvents,
+                    request.Kind == MessageRequestKind.Poll ? request.WantsEvents : wantsEvents
+                );
                 return reply;
             },
         });
@@ -271,7 +274,7 @@ public sealed class KeyEventTests
         await Eventually.TrueAsync(() =>
         {
             portTime.Advance(TimeSpan.FromMilliseconds(50));
-            return Volatile.Read(ref eventSwitch) == 2;
+            return !Volatile.Read(ref wantsEvents);
         });
         Assert.Equal(0, await CountEventsOfWriteAsync());
 
@@ -280,7 +283,7 @@ public sealed class KeyEventTests
             arrived.Clear();
             await client.AskAsync("INCR a");
             Assert.Empty(await TakeEventsAsync(client, subscriber));
-            return arrived.Count(static message => message.Event != KeyEventMask.None);
+            return arrived.Count(static message => message.IsEvent);
         }
     }
 

@@ -3,7 +3,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Nodes;
 using Diststore.Redis;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.Logging;
@@ -33,6 +32,19 @@ public sealed class LargeCommandTests
 
         Assert.Equal([":1", ":2", ":3", $":{MiB}"], replies);
         Assert.Equal(1, _gate.LargeRuns);
+    }
+
+    [Fact]
+    public async Task It_also_runs_again_if_the_answer_that_named_the_limit_is_lost()
+    {
+        var lost = new LostWrite(new TestTime(), static _ => true) { HasRun = true };
+        lost.LetFencePass();
+        await using TestServer server = await StartAsync(store: lost.StoreOf);
+        using Wire client = await server.ConnectAsync();
+        string copies = "for i = 1, 20 do redis.call('copy', 'v', 'v' .. i) end return redis.call('incr', 'runs')";
+        await server.Node.WriteAsync(new Write("v", new byte[MiB]));
+
+        Assert.Equal([":1", ":2"], await client.SendAsync("INCR runs", Eval(copies)));
     }
 
     [Fact]
@@ -75,38 +87,6 @@ public sealed class LargeCommandTests
         );
 
         Assert.EndsWith("(Redis:MaxCommandTime)", replies[^1], StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task A_script_goes_on_waiting_if_the_other_client_of_its_request_has_gone()
-    {
-        int refusals = 0;
-        var firstMayEnd = new TaskCompletionSource();
-        await using TestServer server = await StartAsync(store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
-            {
-                await firstMayEnd.Task;
-                if (request.Pipelines.Length == 1)
-                {
-                    return await node.WriteAsync(request);
-                }
-
-                Interlocked.Increment(ref refusals);
-                return new WriteResult(WriteOutcome.Busy, Version: default, Node: "", RefusalText.LargeWriteRuns);
-            },
-        });
-        PipelineSender sender = server.RedisServices.Sender;
-        using var gone = new CancellationTokenSource();
-        await gone.CancelAsync();
-
-        Task<PipelineOutcome> first = sender.WriteAsync([TestCommands.Parse("INCR a")]);
-        Task<PipelineOutcome> leaving = sender.WriteAsync([TestCommands.Parse("INCR b")], clientGone: gone.Token);
-        Task<PipelineOutcome> script = sender.WriteAsync([TestCommands.Parse("EVAL return(1) 0")]);
-        firstMayEnd.SetResult();
-        await Task.WhenAll(first, leaving, script);
-
-        Assert.Equal(refusals > 0 ? Failure.LargeWriteRuns : null, (await script).Failure);
     }
 
     [Fact]
@@ -170,10 +150,15 @@ public sealed class LargeCommandTests
     }
 
     [Fact]
-    [Trait("Category", "long")]
-    public async Task During_a_large_write_reads_go_on_writes_are_refused_and_scripts_wait()
+    public async Task During_a_large_write_reads_go_on_and_writes_wait_beyond_the_failover_timeout()
     {
-        await using TestServer server = await StartAsync();
+        var portTime = new TestTime { Runs = true };
+        int probes = 0;
+        await using TestServer server = await StartAsync(portTime: portTime, store: node => new SlowStore(node)
+        {
+            BeforeWrite = (request, _) =>
+                Task.FromResult(Interlocked.Add(ref probes, request is CommandRequest { Pipelines: [] } ? 1 : 0)),
+        });
         using Wire large = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         using Wire worker = await server.ConnectAsync();
@@ -185,14 +170,57 @@ public sealed class LargeCommandTests
         Task<string> script = worker.AskAsync(Eval("return redis.call('incr', 'runs')"));
         Assert.Equal("1", await other.AskAsync("GET a"));
         Assert.Equal(WriteOutcome.Busy, (await server.Node.WriteAsync(new Write("b", [1]))).Outcome);
+        Task<string> write = other.AskAsync("SET a 2");
         for (int i = 0; i < 2; i++)
         {
-            Assert.Equal($"-LOADING nothing was done: {RefusalText.LargeWriteRuns}", await other.AskAsync("SET a 2"));
+            int before = Volatile.Read(ref probes);
+            await Eventually.TrueAsync(() => Volatile.Read(ref probes) > before + 2);
+            portTime.Advance(0.6 * TestServer.Times.FailoverTimeout);
         }
 
-        Assert.False(script.IsCompleted);
+        Assert.False(script.IsCompleted || write.IsCompleted);
         _gate.Open();
-        Assert.Equal([":1", ":2", "1"], [await filling, await script, await other.AskAsync("GET a")]);
+        Assert.Equal([":1", ":2", "+OK"], [await filling, await script, await write]);
+    }
+
+    [Fact]
+    public async Task The_deadline_of_a_pop_counts_only_the_time_between_large_writes()
+    {
+        var time = new TestTime();
+        await using TestServer server = await StartAsync(maxTime: TimeSpan.FromHours(1), nodeTime: time);
+        await server.RunElsewhereAsync("RPUSH jobs a");
+        await server.RunElsewhereAsync("BLPOP jobs 0", attemptId: "0/lost");
+        var large = new CommandRequest(
+            [
+                [TestCommands.Parse("INCR n")],
+            ],
+            IsLarge: true
+        );
+
+        // Large writes of 5 s take turns with pauses of 6 s.
+        for (int round = 1; (await server.UnackedPopsAsync()).Length > 0; round++)
+        {
+            Assert.InRange(round, 1, 10);
+            _gate.Close();
+            Task<WriteResult> writing = server.Node.WriteAsync(large).AsTask();
+            await Eventually.TrueAsync(() => _gate.LargeRuns == round);
+            await PassAsync(seconds: 5);
+            _gate.Open();
+            Assert.True((await writing).IsAcknowledged);
+            await PassAsync(seconds: 6);
+        }
+
+        Assert.InRange(_gate.LargeRuns, 2, 10);
+
+        // The ping passes through the node's scheduler, behind the work of its timers.
+        async Task PassAsync(int seconds)
+        {
+            for (int second = 0; second < seconds; second++)
+            {
+                time.AdvanceSeconds(1);
+                await server.Node.PingAsync(write: false);
+            }
+        }
     }
 
     [Fact]
@@ -325,7 +353,8 @@ public sealed class LargeCommandTests
         TimeSpan? maxTime = null,
         long maxBytes = 128 * MiB,
         TimeProvider? nodeTime = null,
-        Func<Node, IDiststore>? store = null
+        Func<Node, IDiststore>? store = null,
+        TimeProvider? portTime = null
     ) =>
         TestServer.StartAsync(
             settings: usual =>
@@ -335,7 +364,8 @@ public sealed class LargeCommandTests
                     Commands = _gate,
                 },
             nodeTime: nodeTime,
-            store: store
+            store: store,
+            portTime: portTime
         );
 
     // Counts the large writes, and holds them back while it is closed.

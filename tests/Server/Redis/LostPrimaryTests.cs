@@ -1,3 +1,4 @@
+using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Redis;
@@ -15,7 +16,21 @@ public sealed class LostPrimaryTests
 
         time.Advance(TimeSpan.FromSeconds(5));
 
-        Assert.False(server.Node.Locate().IsPrimaryLost);
+        Assert.Equal(TimeSpan.Zero, server.Node.TimeWithoutPrimary);
+    }
+
+    [Fact]
+    public async Task They_pass_until_the_failover_timeout()
+    {
+        var client = new FakeListener(_cluster.RedisServices);
+        _cluster.TimeWithoutPrimary = TestServer.Times.FailoverTimeout - WaitTimes.RetryPause;
+        Assert.Equal("+PONG", await client.AskAsync("PING"));
+        Assert.Contains("loading:0", await client.AskAsync("INFO persistence"), StringComparison.Ordinal);
+
+        _cluster.TimeWithoutPrimary = TestServer.Times.FailoverTimeout;
+
+        Assert.StartsWith("-LOADING ", await client.AskAsync("PING"), StringComparison.Ordinal);
+        Assert.Contains("loading:1", await client.AskAsync("INFO persistence"), StringComparison.Ordinal);
     }
 
     [Theory]
@@ -26,7 +41,7 @@ public sealed class LostPrimaryTests
         var client = new FakeListener(_cluster.RedisServices);
         await client.AskAsync($"HELLO {protocol}");
         await client.AskAsync("SUBSCRIBE channel");
-        _cluster.HasLostPrimary = true;
+        _cluster.IsIsolated = true;
         Assert.Equal(usual, await client.AskAsync("PING"));
 
         await client.AskAsync("UNSUBSCRIBE");

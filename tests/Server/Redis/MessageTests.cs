@@ -145,53 +145,138 @@ public sealed class MessageTests
     }
 
     [Fact]
-    public async Task A_process_that_does_not_poll_holds_up_no_publisher_for_long_and_disconnects_its_subscribers()
+    public async Task A_process_that_does_not_poll_holds_up_no_publisher_for_long_and_then_catches_up()
     {
         var resumed = new TaskCompletionSource();
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
             {
-                await (request.Kind == MessageRequestKind.Poll ? resumed.Task : Task.CompletedTask);
+                await (
+                    request is { Kind: MessageRequestKind.Poll, IsUrgent: false } ? resumed.Task : Task.CompletedTask
+                );
                 return await node.CallBrokerAsync(request);
             },
-        });
-        using Wire subscriber = await server.ConnectAsync(),
-            publisher = await server.ConnectAsync(),
-            next = await server.ConnectAsync();
-        await subscriber.AskAsync("SUBSCRIBE a");
-
-        Assert.Equal(":0", await publisher.AskAsync("PUBLISH a lost"));
-        resumed.SetResult();
-
-        Assert.Null(await subscriber.ReadAsync());
-        Assert.Equal(
-            ("[subscribe a :1]", ":1"),
-            (await next.AskAsync("SUBSCRIBE a"), await publisher.AskAsync("PUBLISH a 1"))
-        );
-    }
-
-    [Fact]
-    public async Task A_message_whose_outcome_is_unknown_is_not_repeated_and_cannot_arrive_after_the_next_one()
-    {
-        MessageRequest? late = null;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            OnExchange = async request =>
-                !request.IsRepeatable && Interlocked.CompareExchange(ref late, request, null) is null
-                    ? new MessageReply(MessageOutcome.Unknown)
-                    : await node.CallBrokerAsync(request),
         });
         using Wire subscriber = await server.ConnectAsync(),
             publisher = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
 
-        Assert.StartsWith("-UNKNOWN", await publisher.AskAsync("PUBLISH a 1"), StringComparison.Ordinal);
-        await publisher.AskAsync("PUBLISH a 2");
-        await server.Node.CallBrokerAsync(late!);
-        await publisher.AskAsync("PUBLISH a 3");
+        Assert.Equal(":0", await publisher.AskAsync("PUBLISH a late"));
+        resumed.SetResult();
 
-        Assert.Equal(["[message a 2]", "[message a 3]"], await subscriber.ReadAsync(2));
+        Assert.Equal("[message a late]", await subscriber.ReadAsync());
+    }
+
+    [Fact]
+    public async Task A_gap_disconnects_the_subscribers_and_the_next_one_begins_anew()
+    {
+        var gap = new TaskCompletionSource<MessageReply>();
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnExchange = async request =>
+                request.IsUrgent || gap.Task.IsCompleted ? await node.CallBrokerAsync(request) : await gap.Task,
+        });
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire next = await server.ConnectAsync();
+        using Wire publisher = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+
+        gap.SetResult(new MessageReply(MessageOutcome.Gap));
+
+        Assert.Null(await subscriber.ReadAsync());
+        Assert.Equal("[subscribe a :1]", await next.AskAsync("SUBSCRIBE a"));
+        Assert.Equal(":1", await publisher.AskAsync("PUBLISH a 1"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_message_whose_answer_is_lost_arrives_once_and_gets_its_count(bool hasRun)
+    {
+        var lost = new LostWrite(new TestTime(), static _ => true) { HasRun = hasRun };
+        lost.LetFencePass();
+        await using TestServer server = await TestServer.StartAsync(store: lost.StoreOf);
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire publisher = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+
+        Assert.Equal([":0", ":1"], await publisher.SendAsync("PUBLISH other 1", "PUBLISH a 1"));
+        await server.Node.WriteAsync(lost.Request!);
+        await publisher.AskAsync("PUBLISH a 2");
+
+        Assert.Equal(["[message a 1]", "[message a 2]"], await subscriber.ReadAsync(2));
+    }
+
+    [Fact]
+    public async Task A_full_store_takes_messages()
+    {
+        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+            usual with
+            {
+                DataMaxBytes = 1000,
+            }
+        );
+        using Wire subscriber = await server.ConnectAsync();
+        using Wire publisher = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+        await publisher.AskAsync($"SET full {new string('x', 1000)}");
+
+        Assert.StartsWith("-OOM", await publisher.AskAsync("SET more 1"), StringComparison.Ordinal);
+        Assert.Equal(":1", await publisher.AskAsync("PUBLISH a 1"));
+    }
+
+    [Fact]
+    public async Task Behind_16_MiB_of_unconfirmed_messages_only_PUBLISH_waits()
+    {
+        // The clock of the node stands still, so the session stays open. This port does not wait for it.
+        await using TestServer server = await TestServer.StartAsync(
+            nodeTime: new TestTime { HasSystemTimers = true },
+            store: static node => new SlowStore(node)
+            {
+                OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Done)),
+            }
+        );
+        using Wire publisher = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        var poll = new MessageRequest(MessageRequestKind.Poll, Guid.NewGuid(), IsUrgent: true);
+        await server.Node.CallBrokerAsync(poll);
+        await publisher.SendAsync(Enumerable.Repeat($"PUBLISH a {new string('x', 4 << 20)}", 4));
+
+        Task<string[]> waiting = publisher.SendAsync("INCR n", "PUBLISH a 1", "INCR n");
+        await Eventually.TrueAsync(async () => await other.AskAsync("GET n") == "1");
+        Assert.Equal(":0", await other.AskAsync("EVAL return(redis.call('publish','a','2')) 0"));
+        Assert.Equal("1", await other.AskAsync("GET n"));
+
+        await server.Node.CallBrokerAsync(poll with { Kind = MessageRequestKind.Leave });
+        Assert.Equal([":1", ":0", ":2"], await waiting);
+    }
+
+    [Fact]
+    public async Task Beyond_4096_sessions_a_process_gets_its_messages_but_no_publisher_waits_for_it()
+    {
+        await using TestServer server = await TestServer.StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
+        MessageRequest[] polls =
+        [
+            .. Enumerable
+                .Range(0, 4097)
+                .Select(static _ => new MessageRequest(MessageRequestKind.Poll, Guid.NewGuid(), IsUrgent: true)),
+        ];
+        MessageReply opened = null!;
+        foreach (MessageRequest poll in polls)
+        {
+            opened = await server.Node.CallBrokerAsync(poll);
+        }
+
+        foreach (MessageRequest poll in polls[..^1])
+        {
+            await server.Node.CallBrokerAsync(poll with { Kind = MessageRequestKind.Leave });
+        }
+
+        using Wire publisher = await server.ConnectAsync();
+        Assert.Equal(":0", await publisher.AskAsync("PUBLISH a 1"));
+        MessageRequest last = polls[^1] with { Timeline = opened.Timeline, Position = opened.Position };
+        Assert.Single((await server.Node.CallBrokerAsync(last)).Messages!);
     }
 
     [Fact]

@@ -4,7 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Tests.Http;
@@ -171,7 +170,7 @@ public sealed class MonitoringTests
         Assert.DoesNotMatch("used_memory(_human)?:|peak|maxmemory(_human)?:|expired_keys|evicted_keys|db0", info);
 
         asking = client.AskAsync("WAIT 1 0");
-        await time.FireAsync(ClusterCalls.MaxWait);
+        await time.AdvanceUntilAsync(() => Task.FromResult(asking.IsCompleted));
         Assert.StartsWith("-LOADING ", await asking, StringComparison.Ordinal);
     }
 

@@ -1,7 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -38,9 +37,11 @@ public sealed class PipelineTests
     }
 
     [Theory]
-    [InlineData(10, "x")]
-    [InlineData(5000, "-ERR done, but the reply was lost")]
-    public async Task A_pipeline_whose_answer_was_lost_is_repeated_and_counts_once(int valueBytes, string expected)
+    [InlineData(10, "INCR n;GET value")]
+    [InlineData(5000, "INCR n;GET value")]
+    [InlineData(5000, "MULTI;INCR n;GET value;EXEC")]
+    [InlineData(1_000_000, "EVAL redis.call('incr','n')return(redis.call('get','value')) 0")]
+    public async Task A_pipeline_whose_answer_was_lost_gets_its_replies_and_counts_once(int valueBytes, string commands)
     {
         await using TestServer server = await StartAsync(
             static async (node, request) =>
@@ -51,19 +52,18 @@ public sealed class PipelineTests
         await server.Node.WriteAsync(new Write("value", [.. Enumerable.Repeat((byte)'x', valueBytes)]));
         using Wire client = await server.ConnectAsync();
 
-        Assert.StartsWith(expected, (await client.SendAsync("INCR n", "GET value"))[1], StringComparison.Ordinal);
+        string[] replies = await client.SendAsync(commands.Split(';'));
+
+        Assert.EndsWith(new string('x', valueBytes), replies[^1].TrimEnd(']'), StringComparison.Ordinal);
         Assert.Equal("1", await client.AskAsync("GET n"));
     }
 
     [Fact]
-    public async Task An_attempt_that_arrives_after_its_repeat_does_nothing()
+    public async Task An_attempt_that_arrives_after_its_fence_does_nothing()
     {
         CommandRequest? late = null;
         await using TestServer server = await StartAsync(
-            async (node, request) =>
-                request.IsRepeat
-                    ? await node.WriteAsync(request)
-                    : new WriteResult(WriteOutcome.Unknown, default, (late = request).ToString())
+            async (node, request) => (late ??= request) == request ? SlowStore.Unknown : await node.WriteAsync(request)
         );
         await server.Node.WriteAsync(new Write("lock", [1]));
         using Wire client = await server.ConnectAsync();
@@ -117,66 +117,30 @@ public sealed class PipelineTests
         Assert.Equal(":2", await client.AskAsync("INCR n"));
     }
 
-    [Fact, Trait("Category", "long")]
-    public async Task An_expired_position_fences_a_request_in_doubt()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_write_with_an_unknown_outcome_cannot_overwrite_the_next_one(bool hasPositionExpired)
     {
-        CommandRequest? late = null;
-        await using TestServer server = await StartAsync(
-            (node, request) =>
-                (late ??= request) == request
-                    ? new TaskCompletionSource<WriteResult>().Task
-                    : node.WriteAsync(request).AsTask(),
-            forgetsAtOnce: true
-        );
-        using Wire client = await server.ConnectAsync(),
-            other = await server.ConnectAsync();
-        Assert.StartsWith("-UNKNOWN", await client.AskAsync("SET a old"), StringComparison.Ordinal);
-        Assert.Equal("+OK", await other.AskAsync("SET b 1"));
-        await server.Node.PurgeIdempotencyRecordsAsync();
-
-        Assert.Equal("+OK", await client.AskAsync("SET a new"));
-
-        Assert.Equal(WriteOutcome.PositionExpired, (await server.Node.WriteAsync(late!)).Outcome);
-    }
-
-    [Fact, Trait("Category", "long")]
-    public async Task An_unknown_outcome_never_says_that_nothing_was_done()
-    {
-        await using TestServer server = await StartAsync(
-            static async (node, request) =>
-            {
-                if (!request.IsRepeat)
-                {
-                    return new WriteResult(WriteOutcome.Unknown, default, "");
-                }
-
-                return await node.WriteAsync(request, new CancellationToken(canceled: true)); // as without a primary
-            }
+        var time = new TestTime { Runs = true };
+        var lost = new LostWrite(time, static _ => true);
+        await using TestServer server = await TestServer.StartAsync(
+            settings: usual => hasPositionExpired ? usual with { ShortIdempotencyRetention = TimeSpan.Zero } : usual,
+            portTime: time,
+            store: lost.StoreOf
         );
         using Wire client = await server.ConnectAsync();
-
-        string reply = await client.AskAsync("INCR n");
-
-        Assert.StartsWith("-UNKNOWN", reply, StringComparison.Ordinal);
-        Assert.DoesNotContain("nothing was done", reply, StringComparison.Ordinal);
-    }
-
-    [Fact, Trait("Category", "long")]
-    public async Task A_write_with_an_unknown_outcome_cannot_overwrite_the_next_one()
-    {
-        CommandRequest? late = null;
-        await using TestServer server = await StartAsync(
-            (node, request) =>
-                (late ??= request) == request
-                    ? new TaskCompletionSource<WriteResult>().Task
-                    : node.WriteAsync(request).AsTask()
-        );
-        using Wire client = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
         Assert.StartsWith("-UNKNOWN", await client.AskAsync("SET a old"), StringComparison.Ordinal);
         Assert.Equal(":-2", await client.AskAsync("TTL a"));
-        Assert.Equal("+OK", await client.AskAsync("SET a new"));
 
-        await server.Node.WriteAsync(late!);
+        Task<string> next = client.AskAsync("SET a new");
+        Assert.Equal("+OK", await other.AskAsync("SET b 1"));
+        await server.Node.PurgeIdempotencyRecordsAsync();
+        Assert.False(next.IsCompleted);
+        lost.LetFencePass();
+        Assert.Equal("+OK", await next);
+        await server.Node.WriteAsync(lost.Request!);
 
         Assert.Equal("new", await client.AskAsync("GET a"));
     }
@@ -200,52 +164,6 @@ public sealed class PipelineTests
         );
         Assert.Equal(1, requests);
         Assert.Equal("+OK", await client.AskAsync("SET b 1"));
-    }
-
-    [Theory, Trait("Category", "long")]
-    [InlineData(false, "-LOADING nothing was done: no master")]
-    [InlineData(true, "-UNKNOWN the write may have taken effect")]
-    public async Task Without_a_primary_the_client_learns_whether_anything_was_done(bool hangs, string expected)
-    {
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            OnWrite = _ =>
-                hangs
-                    ? new TaskCompletionSource<WriteResult>().Task
-                    : Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
-            OnQuery = _ =>
-                hangs
-                    ? new TaskCompletionSource<QueryResult>().Task
-                    : Task.FromResult(new QueryResult(Pipelines: null, "no master")),
-        });
-        using Wire client = await server.ConnectAsync();
-
-        Assert.StartsWith(expected, await client.AskAsync("INCR n"), StringComparison.Ordinal);
-        Assert.Equal(["+OK", "+QUEUED", "*-1"], (await client.SendAsync("WATCH n", "MULTI", "INCR n", "EXEC"))[1..]);
-    }
-
-    [Fact]
-    public async Task A_pipeline_that_waits_is_cancelled_soon_after_its_client_has_gone()
-    {
-        var time = new TestTime();
-        var waiting = new TaskCompletionSource<CancellationToken>(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            BeforeWrite = (_, cancellationToken) =>
-            {
-                waiting.SetResult(cancellationToken);
-                return Eventually.TrueAsync(() => cancellationToken.IsCancellationRequested);
-            },
-        });
-        using (Wire client = await server.ConnectAsync())
-        {
-            await client.WriteAsync(Wire.Encode("SET a 1"));
-            await waiting.Task;
-        }
-
-        await time.FireAsync(ClusterCalls.MaxWaitWithoutClient);
-
-        Assert.True((await waiting.Task).IsCancellationRequested);
     }
 
     [Fact]
@@ -290,29 +208,6 @@ public sealed class PipelineTests
         Assert.Equal(":1", await client.AskAsync("DEL cache"));
         Assert.Equal("+OK", await client.AskAsync("SET more 1"));
         await Eventually.TrueAsync(() => server.Node.Availability.IsWritable);
-    }
-
-    [Fact]
-    public async Task A_script_whose_outcome_is_unknown_is_fenced_and_never_runs()
-    {
-        CommandRequest? late = null;
-        await using TestServer server = await StartAsync(
-            (node, request) =>
-            {
-                late ??= request;
-                return request == late
-                    ? Task.FromResult(new WriteResult(WriteOutcome.Unknown, default, ""))
-                    : node.WriteAsync(request).AsTask();
-            }
-        );
-        using Wire client = await server.ConnectAsync();
-        string argument = new('x', PipelineCoalescer.MaxBytes); // so that the pipeline has a request of its own
-
-        string reply = await client.AskAsync($"EVAL return(redis.call('incr','n')) 0 {argument}");
-        await server.Node.WriteAsync(late!);
-
-        Assert.StartsWith("-LOADING nothing was done", reply, StringComparison.Ordinal);
-        Assert.Equal(":1", await client.AskAsync("INCR n"));
     }
 
     [Fact]

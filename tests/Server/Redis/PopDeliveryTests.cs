@@ -7,42 +7,57 @@ public sealed class PopDeliveryTests
 {
     private const int Never = -1;
 
-    // The reply is 4 s old, and the previous one 60 s. A failure counts from 4 s before a reply.
+    private static readonly PopDelivery Undisturbed = new(
+        HasArrived: true,
+        HoldEnd.NextPop,
+        WasPaused: false,
+        Reply: TimeSpan.FromSeconds(4),
+        PreviousReply: TimeSpan.FromSeconds(60),
+        OwnFailure: TimeSpan.MaxValue,
+        GroupFailure: TimeSpan.MaxValue
+    );
+
+    // The reply is 4 s old, and the previous one 60 s. A failure of the group counts from 4 s before a reply.
     [Theory]
-    [InlineData(false, nameof(NextStep.Command), false, Never, true)]
-    [InlineData(false, nameof(NextStep.Silence), false, Never, true)]
-    [InlineData(false, nameof(NextStep.ClosedByClient), false, Never, true)]
-    [InlineData(false, nameof(NextStep.ClosedByServer), false, Never, true)]
-    [InlineData(true, nameof(NextStep.Command), false, Never, false)]
-    [InlineData(true, nameof(NextStep.Command), true, 0, false)]
-    [InlineData(true, nameof(NextStep.ClosedByServer), false, Never, true)]
-    [InlineData(true, nameof(NextStep.Silence), false, Never, false)]
-    [InlineData(true, nameof(NextStep.Silence), true, Never, true)]
-    [InlineData(true, nameof(NextStep.Silence), false, 0, true)]
-    [InlineData(true, nameof(NextStep.Silence), false, 7, true)]
-    [InlineData(true, nameof(NextStep.Silence), false, 8, false)]
-    [InlineData(true, nameof(NextStep.ClosedByClient), false, Never, false)]
-    [InlineData(true, nameof(NextStep.ClosedByClient), true, Never, true)]
-    [InlineData(true, nameof(NextStep.ClosedByClient), false, 0, true)]
-    [InlineData(true, nameof(NextStep.ClosedByClient), false, 63, true)]
-    [InlineData(true, nameof(NextStep.ClosedByClient), false, 64, false)]
+    [InlineData(false, nameof(HoldEnd.NextPop), false, Never, true)]
+    [InlineData(false, nameof(HoldEnd.Time), false, Never, true)]
+    [InlineData(false, nameof(HoldEnd.ClosedByClient), false, Never, true)]
+    [InlineData(false, nameof(HoldEnd.ClosedByServer), false, Never, true)]
+    [InlineData(true, nameof(HoldEnd.NextPop), false, Never, false)]
+    [InlineData(true, nameof(HoldEnd.NextPop), true, 0, false)]
+    [InlineData(true, nameof(HoldEnd.ClosedByServer), false, Never, true)]
+    [InlineData(true, nameof(HoldEnd.Time), false, Never, false)]
+    [InlineData(true, nameof(HoldEnd.Time), true, Never, true)]
+    [InlineData(true, nameof(HoldEnd.Time), false, 0, true)]
+    [InlineData(true, nameof(HoldEnd.Time), false, 7, true)]
+    [InlineData(true, nameof(HoldEnd.Time), false, 8, false)]
+    [InlineData(true, nameof(HoldEnd.ClosedByClient), false, Never, false)]
+    [InlineData(true, nameof(HoldEnd.ClosedByClient), true, Never, true)]
+    [InlineData(true, nameof(HoldEnd.ClosedByClient), false, 0, true)]
+    [InlineData(true, nameof(HoldEnd.ClosedByClient), false, 63, true)]
+    [InlineData(true, nameof(HoldEnd.ClosedByClient), false, 64, false)]
     public void An_element_returns_only_if_its_reply_is_in_doubt_or_something_failed(
         bool hasArrived,
-        string next,
+        string end,
         bool wasPaused,
         int secondsSinceFailure,
         bool returns
     )
     {
-        var delivery = new PopDelivery(
-            hasArrived,
-            Enum.Parse<NextStep>(next),
-            wasPaused,
-            Reply: TimeSpan.FromSeconds(4),
-            PreviousReply: TimeSpan.FromSeconds(60),
-            secondsSinceFailure == Never ? TimeSpan.MaxValue : TimeSpan.FromSeconds(secondsSinceFailure)
-        );
+        PopDelivery delivery = Undisturbed with
+        {
+            HasArrived = hasArrived,
+            End = Enum.Parse<HoldEnd>(end),
+            WasPaused = wasPaused,
+            GroupFailure = secondsSinceFailure == Never ? TimeSpan.MaxValue : TimeSpan.FromSeconds(secondsSinceFailure),
+        };
 
         Assert.Equal(returns, delivery.MustRequeue());
     }
+
+    [Theory]
+    [InlineData(3, true)]
+    [InlineData(5, false)]
+    public void The_next_pop_acknowledges_unless_its_connection_has_failed_since_the_reply(int seconds, bool returns) =>
+        Assert.Equal(returns, (Undisturbed with { OwnFailure = TimeSpan.FromSeconds(seconds) }).MustRequeue());
 }

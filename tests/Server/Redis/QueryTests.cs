@@ -15,9 +15,11 @@ public sealed class QueryTests : IAsyncLifetime
     private readonly GatedThread[] _levels;
     private readonly ConcurrentQueue<string> _calls = new(); // from the port to the node
     private readonly ConcurrentQueue<int> _pipelineCounts = new(); // of each query
+    private int _slowRequests;
+    private int _tooCostly; // the pipelines that the quick thread has given up
     private TestServer _server = null!;
 
-    public QueryTests() => _levels = [new(_nodeTime), new(_nodeTime), new(_nodeTime)];
+    public QueryTests() => _levels = [new(_nodeTime), new(_nodeTime)];
 
     public async Task InitializeAsync()
     {
@@ -37,11 +39,14 @@ public sealed class QueryTests : IAsyncLifetime
                     _calls.Enqueue("write");
                     return node.WriteAsync(request).AsTask();
                 },
-                OnQuery = request =>
+                OnQuery = async request =>
                 {
                     _calls.Enqueue("query");
+                    Interlocked.Add(ref _slowRequests, request.ExpectedCost > TimeSpan.Zero ? 1 : 0);
                     _pipelineCounts.Enqueue(request.Pipelines.Length);
-                    return node.QueryAsync(request).AsTask();
+                    QueryResult result = await node.QueryAsync(request);
+                    Interlocked.Add(ref _tooCostly, result.Pipelines?.Count(static each => each.Results is []) ?? 0);
+                    return result;
                 },
             },
             portTime: new TestTime(),
@@ -60,22 +65,21 @@ public sealed class QueryTests : IAsyncLifetime
     public async Task Slow_queries_hold_up_neither_writes_nor_the_reads_of_another_client()
     {
         _levels[0].CountsTime = true;
-        _levels[1].CountsTime = true;
         _levels[1].Close();
         Task<string[]>[] slow =
         [
             .. Enumerable
                 .Range(0, 6)
-                .Select(_ => SendAsync($"ZUNION 3000{string.Concat(Enumerable.Repeat(" z", 3000))}")),
+                .Select(_ => SendAsync($"ZUNION 100{string.Concat(Enumerable.Repeat(" z", 100))}")),
         ];
-        await Eventually.TrueAsync(() => _levels[0].Finished == slow.Length && _levels[1].Arrived > 0);
+        await Eventually.TrueAsync(() => _tooCostly == slow.Length && _slowRequests >= 2 && _levels[1].Arrived > 0);
         _levels[0].CountsTime = false;
 
         Assert.Equal([":1", ":1"], await SendAsync("INCR n", "RPUSH l a"));
         Assert.Equal(["1", "1", "[l n z]"], await SendAsync("GET n", "ZSCORE z 7", "KEYS *"));
 
         Assert.DoesNotContain(slow, static query => query.IsCompleted);
-        await SendAsync("DEL z"); // so that the queries end soon
+        Assert.Equal(2, _slowRequests); // the others wait in this process
         _levels[1].Open();
         Assert.All(await Task.WhenAll(slow), static replies => Assert.Equal('[', replies[0][0]));
     }
@@ -243,7 +247,10 @@ public sealed class QueryTests : IAsyncLifetime
         Assert.StartsWith("*2000 ", (await costly).Result!.Results[0].Text(), StringComparison.Ordinal);
 
         Task<PipelineOutcome> QueryAsync(string command) =>
-            _server.RedisServices.Sender.QueryAsync([TestCommands.Parse(command)], expectedCost: default);
+            _server.RedisServices.Queries.SendAsync(
+                [TestCommands.Parse(command)],
+                _server.RedisServices.Cluster.BeginRead(client: null)
+            );
     }
 
     // Sends commands on a new connection.
@@ -265,8 +272,6 @@ public sealed class QueryTests : IAsyncLifetime
         // Only the node's scheduler writes the counts.
         public int Arrived { get; private set; }
 
-        public int Finished { get; private set; }
-
         public void Close() => _gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
 
         public void Open() => _gate?.TrySetResult();
@@ -283,8 +288,6 @@ public sealed class QueryTests : IAsyncLifetime
             {
                 nodeTime.RunInNoTime(evaluate);
             }
-
-            Finished++;
         }
     }
 }

@@ -15,7 +15,6 @@ public sealed class SentinelTests
 
     private static readonly RedisLocations AtSecond = new(
         HasView: true,
-        IsPrimaryLost: false,
         Primary: "redis://10.0.0.2:6380",
         Others: ["redis://10.0.0.2:6380", "redis://third.test:6379"]
     );
@@ -128,7 +127,7 @@ public sealed class SentinelTests
         int requests = 0;
         await using TestServer server = await StartAsync(AtSecond, onExchange: _ =>
             Interlocked.Increment(ref requests) == 1
-                ? Task.FromResult(new MessageReply(MessageOutcome.Done))
+                ? Task.FromResult(new MessageReply(MessageOutcome.Done, Messages: []))
                 : brokerSessionEnds.Task
         );
         using Wire switches = await server.ConnectAsync();
@@ -227,7 +226,7 @@ public sealed class SentinelTests
         await Task.WhenAll(client.AskAsync("PING"), cacheClient.AskAsync("PING"));
         await subscriber.SendAsync("SUBSCRIBE +sdown", "SUBSCRIBE -sdown");
 
-        _store.Locations = AtSecond with { IsPrimaryLost = true };
+        _store.IsIsolated = true;
 
         Assert.Null(await client.ReadAsync());
         Assert.Equal("[message +sdown master mymaster 10.0.0.2 6380]", await subscriber.ReadAsync());
@@ -239,10 +238,10 @@ public sealed class SentinelTests
         Assert.StartsWith("-LOADING ", await later.AskAsync("SENTINEL master mymaster"), StringComparison.Ordinal);
 
         // The event proves that the node has looked again.
-        _store.Locations = _store.Locations with { Primary = null };
+        _store.Locations = AtSecond with { Primary = null };
         Assert.Equal("[message +sdown master mymaster 10.0.0.1 6379]", await subscriber.ReadAsync());
-        _store.Locations = AtSecond;
-        Assert.Equal("[message -sdown master mymaster 10.0.0.2 6380]", await subscriber.ReadAsync());
+        _store.IsIsolated = false;
+        Assert.Equal("[message -sdown master mymaster 10.0.0.1 6379]", await subscriber.ReadAsync());
         Assert.Equal("+PONG", await later.AskAsync("PING"));
         Assert.Equal("+PONG", await cacheClient.AskAsync("PING"));
     }
@@ -285,7 +284,7 @@ public sealed class SentinelTests
         var client = new FakeListener(gateway.RedisServices);
         Assert.Equal("*2 $7 fd00::1 $4 6379", await client.AskAsync(AskMaster));
 
-        gateway.HasLostPrimary = true;
+        gateway.IsIsolated = true;
 
         Assert.Equal("_", await client.AskAsync(AskMaster));
     }

@@ -21,7 +21,7 @@ public sealed class SetupCommandTests
     {
         await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
-            OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Unknown)),
+            OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Unavailable)),
             OnWrite = static _ => Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
         });
         using Wire client = await server.ConnectAsync();
@@ -34,13 +34,11 @@ public sealed class SetupCommandTests
     [Fact]
     public async Task A_subscription_waits_for_a_primary()
     {
-        int joins = 0;
+        int polls = 0;
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
-                request.Kind == MessageRequestKind.Join && ++joins == 1
-                    ? new MessageReply(MessageOutcome.Unknown)
-                    : await node.CallBrokerAsync(request),
+                ++polls == 1 ? new MessageReply(MessageOutcome.Unavailable) : await node.CallBrokerAsync(request),
         });
         using Wire client = await server.ConnectAsync();
 
@@ -95,11 +93,7 @@ public sealed class SetupCommandTests
     private async Task<string?> ReadWhileTimePassesAsync(Wire client)
     {
         Task<string?> reply = client.ReadAsync();
-        await Eventually.TrueAsync(() =>
-        {
-            _time.AdvanceSeconds(1);
-            return reply.IsCompleted;
-        });
+        await _time.AdvanceUntilAsync(() => Task.FromResult(reply.IsCompleted));
         return await reply;
     }
 }

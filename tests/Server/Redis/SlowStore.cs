@@ -3,26 +3,41 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>
-/// A node whose listings can be held back, and whose answers to writes, messages and polls can be replaced.
+/// A node whose listings can be held back, and whose answers to writes, reads, messages and polls can be replaced.
 /// </summary>
 internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLocator
 {
+    public static readonly WriteResult NoMaster = new(
+        WriteOutcome.Unavailable,
+        Version: default,
+        Node: "",
+        "no master"
+    );
+    public static readonly WriteResult Unknown = new(WriteOutcome.Unknown, Version: default, Node: "");
+
     /// <summary>Replaces what the node knows about the Redis ports.</summary>
     public RedisLocations? Locations { get; set; }
 
-    public bool HasLostPrimary => node.HasLostPrimary;
+    public TimeSpan TimeWithoutPrimary { get; set; }
+
+    public bool IsIsolated { get; set; }
+
+    /// <summary>If set, the result of all writes and of their probes.</summary>
+    public WriteResult? WriteRefusal { get; set; }
+
+    /// <summary>If true, queries, their probes and strong reads get no result.</summary>
+    public bool RefusesReads { get; set; }
 
     public string? NotReadyReason => node.NotReadyReason;
 
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
-    /// <summary>Gets all requests but those that only fetch a position.</summary>
+    /// <summary>Gets all requests but those without a position, such as probes.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; init; }
 
     public Func<CommandRequest, Task<QueryResult>>? OnQuery { get; init; }
@@ -41,8 +56,8 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Returns a refusal, and moves the port's clock so that the sender gives up.</summary>
     public static WriteResult RefuseForGood(TestTime portTime)
     {
-        portTime.Advance(ClusterCalls.MaxWait);
-        return new WriteResult(WriteOutcome.Unavailable, Version: default, Node: "", "no master");
+        portTime.Advance(TestServer.Times.MaxWait);
+        return NoMaster;
     }
 
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
@@ -57,13 +72,25 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     )
     {
         await (BeforeWrite?.Invoke(request, cancellationToken) ?? Task.CompletedTask);
+        if (WriteRefusal is { } refusal)
+        {
+            return refusal;
+        }
+
         return OnWrite is null || request.IdempotencyToken is { Position: null }
             ? await node.WriteAsync(request, cancellationToken)
             : await OnWrite((CommandRequest)request);
     }
 
-    public ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
-        OnQuery is null ? node.QueryAsync(request) : new(OnQuery(request));
+    public ValueTask<QueryResult> QueryAsync(CommandRequest request)
+    {
+        if (RefusesReads)
+        {
+            return new(new QueryResult(Pipelines: null, "no master"));
+        }
+
+        return OnQuery is null || request.Pipelines is [] ? node.QueryAsync(request) : new(OnQuery(request));
+    }
 
     public ValueTask<ReadResult> GetAsync(
         string key,
@@ -78,7 +105,10 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
     {
         BeforeRead?.Invoke();
-        return node.ReadManyAsync(query, cancellationToken);
+        var refusal = new ReadResult(ReadOutcome.Unavailable, Entry: null, Node: "", "no master");
+        return RefusesReads && query.Options.IsStrong
+            ? new(MultiGetResult.Failed(refusal))
+            : node.ReadManyAsync(query, cancellationToken);
     }
 
     public ValueTask<PrefixDeleteResult> DeleteAsync(

@@ -11,6 +11,7 @@ using Diststore.Redis.Commands;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Http;
 using Diststore.Server.Redis;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Diststore.Tests.Common;
@@ -20,6 +21,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -27,6 +29,10 @@ namespace Diststore.Server.Tests.Redis;
 internal sealed class TestServer(WebApplication app, Node node, MemoryStore stored, TestLog log) : IAsyncDisposable
 {
     private const string Name = "test";
+
+    /// <summary>The default times of the ports.</summary>
+    public static WaitTimes Times { get; } =
+        new(new ServerOptions().FailoverTimeout, new ServerOptions().MaxCommandTime);
 
     public Node Node => node;
 
@@ -100,6 +106,10 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         await app.StartAsync();
         return new TestServer(app, node, memory, log);
     }
+
+    /// <summary>Returns the services of another process that uses this node through a store.</summary>
+    public static RedisServices ServicesOn(IDiststore store, TimeProvider time) =>
+        new(store, Times, time, Random.Shared, NullLogger.Instance, Command.MaxBytes);
 
     public Task<Wire> ConnectAsync(bool usesLocalCache = false) =>
         Wire.ConnectAsync(new Uri(app.Urls.ElementAt(usesLocalCache ? 1 : 0)).Port);

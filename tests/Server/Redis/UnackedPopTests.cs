@@ -15,6 +15,7 @@ using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace Diststore.Server.Tests.Redis;
 
@@ -23,8 +24,7 @@ public sealed class UnackedPopTests
 {
     private const int Dropped = 69; // event id of the log
 
-    // The period of the checks for an acknowledgement, and the time for which acks are collected.
-    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan Tick = WaitTimes.PopCheckPeriod;
 
     // Stands still. Otherwise the primary would requeue the pops of a slow test.
     private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
@@ -32,7 +32,7 @@ public sealed class UnackedPopTests
     [Fact]
     public async Task The_elements_of_a_dead_process_go_back_to_their_ends_also_after_a_delete_and_in_a_full_store()
     {
-        var time = new TestTime { Runs = true };
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(
             settings: static usual => usual with { DataMaxBytes = 100_000 },
             nodeTime: time
@@ -50,9 +50,8 @@ public sealed class UnackedPopTests
             ["[c d]", ":1", "+OK"],
             await client.SendAsync("LRANGE l 0 -1", "DEL deleted", "RENAME cache text")
         );
-        time.JumpWall(UnackedPops.Lifetime);
 
-        await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
+        await time.AdvanceUntilAsync(async () => await server.UnackedPopsAsync() is []);
         Assert.Equal(
             ["[a b c d e]", "[a]", "[a 1 b 2 c 3]", "+string"],
             await client.SendAsync("LRANGE l 0 -1", "LRANGE deleted 0 -1", "ZRANGE z 0 -1 WITHSCORES", "TYPE text")
@@ -196,29 +195,36 @@ public sealed class UnackedPopTests
         Assert.Equal(keys, await server.KeysAsync());
     }
 
-    // As Celery, the worker records its job on another connection.
+    // Celery records its job on another connection, and RQ on the same one. Both drop the job if that fails.
     [Theory]
-    [InlineData("closes", false, "[]")]
-    [InlineData("closes", true, "[a]")]
-    [InlineData("goes on", true, "[]")]
-    [InlineData("works", false, "[]")]
-    [InlineData("works", true, "[a]")]
-    [InlineData("is cut off", false, "[a]")]
-    [InlineData("works through a pause of the node", false, "[a]")]
-    public async Task After_a_failure_only_the_next_command_shows_that_a_worker_has_its_job(
+    [InlineData("closes", "", "[]")]
+    [InlineData("closes", "other", "[a]")]
+    [InlineData("pops again", "", "[]")]
+    [InlineData("pops again", "other", "[]")]
+    [InlineData("pops again", "same", "[a]")]
+    [InlineData("works", "", "[]")]
+    [InlineData("works", "other", "[a]")]
+    [InlineData("works", "same", "[a]")]
+    [InlineData("is cut off", "", "[a]")]
+    [InlineData("works through a pause of the node", "", "[a]")]
+    public async Task After_a_failure_only_the_next_pop_shows_that_a_worker_has_its_job(
         string worker,
-        bool writeFails,
+        string failingConnection,
         string left
     )
     {
         var time = new TestTime();
-        await using TestServer server = await StartForCeleryAsync(time, writeFails);
+        await using TestServer server = await StartForWorkersAsync(time);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
-        await Eventually.TrueAsync(() => time.HasTimer(Tick)); // the node has noted the time of the pop
-        Assert.StartsWith(writeFails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
         await WaitUntilHeldAsync(time);
+        Assert.Equal("$-1", await popping.AskAsync("GET job"));
+        if (failingConnection != "")
+        {
+            Assert.StartsWith("-UNKNOWN", await (failingConnection == "same" ? popping : other).AskAsync("INCR fails"));
+        }
+
         Assert.Single(await server.UnackedPopsAsync());
 
         switch (worker)
@@ -226,21 +232,15 @@ public sealed class UnackedPopTests
             case "closes":
                 popping.Dispose();
                 break;
-            case "goes on":
-                await popping.AskAsync("PING");
+            case "pops again":
+                await popping.WriteAsync(Wire.Encode("BLPOP empty 0"));
                 break;
             case "is cut off":
                 await other.AskAsync($"CLIENT KILL ID {id}");
                 break;
             default:
-                time.Advance(worker == "works" ? PopDelivery.HoldTime : 2 * PopDelivery.HoldTime);
-                time.FireAll(PopDelivery.HoldTime);
-                if (writeFails)
-                {
-                    await WaitUntilHeldAsync(time); // the write was slow too
-                    time.FireAll(PopDelivery.HoldTime);
-                }
-
+                time.Advance(worker == "works" ? WaitTimes.PopHold : 2 * WaitTimes.PopHold);
+                time.FireAll(WaitTimes.PopHold);
                 break;
         }
 
@@ -248,64 +248,99 @@ public sealed class UnackedPopTests
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
     }
 
-    // Celery asks for its next job, removes the record of the previous one, and only then reads the reply.
     [Theory]
-    [InlineData(false, false, "[]")]
-    [InlineData(true, false, "[a]")]
-    [InlineData(false, true, "[a]")]
-    public async Task After_a_slow_write_a_job_is_held_until_the_next_write_has_its_outcome(
-        bool fails,
-        bool isNodePaused,
-        string left
-    )
+    [InlineData("succeeds", "[]")]
+    [InlineData("fails", "[a]")]
+    [InlineData("is abandoned", "[a]")]
+    public async Task The_hold_does_not_count_the_time_in_which_a_write_of_the_group_waits(string write, string left)
     {
         var time = new TestTime();
-        await using TestServer server = await StartForCeleryAsync(time, fails);
+        var mayEnd = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using TestServer server = await StartForWorkersAsync(time, mayEnd.Task);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         await popping.SendAsync("RPUSH k a", "BLPOP k 0");
         await WaitUntilHeldAsync(time);
 
-        Assert.Equal(":0", await other.AskAsync("DEL previous"));
-        time.Advance(PopDelivery.HoldTime / 2);
-        time.FireAll(PopDelivery.HoldTime);
-        await WaitUntilHeldAsync(time);
-        Assert.StartsWith(fails ? "-UNKNOWN" : ":1", await other.AskAsync("HSET unacked a 1"));
-        time.Advance(isNodePaused ? 2 * PopDelivery.HoldTime : TimeSpan.Zero);
-        time.FireAll(PopDelivery.HoldTime);
+        await other.WriteAsync(Wire.Encode(write == "fails" ? "INCR fails" : "INCR waits"));
+        ClientGroup group = server.RedisServices.Sessions.Values.First().Group;
+        while (group.WaitedTime < WaitTimes.PopHold)
+        {
+            TimeSpan before = group.WaitedTime;
+            time.Advance(WaitTimes.CheckPeriod);
+            await Eventually.TrueAsync(() =>
+            {
+                time.FireAll(WaitTimes.CheckPeriod);
+                return group.WaitedTime > before;
+            });
+        }
 
-        await WaitUntilPopsResolvedAsync(server, time);
-        Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
-    }
-
-    // A worker on a busy machine begins the write that records its job late.
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2 * PipelineCoalescer.MaxBytes)]
-    public async Task A_job_is_held_until_a_write_that_is_under_way_has_its_outcome(int bytes)
-    {
-        var time = new TestTime();
-        var mayFail = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using TestServer server = await StartForCeleryAsync(time, writeFails: true, mayFail.Task);
-        using Wire popping = await server.ConnectAsync();
-        using Wire other = await server.ConnectAsync();
-        await popping.SendAsync("RPUSH k a", "BLPOP k 0");
+        time.FireAll(WaitTimes.PopHold);
         await WaitUntilHeldAsync(time);
+        if (write == "is abandoned")
+        {
+            other.Dispose();
+            await Eventually.TrueAsync(() => !group.AbandonedWrites.IsCompleted);
+        }
 
-        time.Advance(PopDelivery.HoldTime);
-        Task<string> writing = other.AskAsync($"HSET unacked a {new string('x', bytes)}");
-        await Eventually.TrueAsync(() => !server.RedisServices.Sender.LastWrite.IsCompleted);
-        time.FireAll(PopDelivery.HoldTime);
-        await WaitUntilHeldAsync(time);
-        mayFail.SetResult();
-        Assert.StartsWith("-UNKNOWN", await writing);
+        mayEnd.SetResult();
+        await (write == "is abandoned" ? group.AbandonedWrites : other.ReadAsync());
         popping.Dispose();
 
         await WaitUntilPopsResolvedAsync(server, time);
-        Assert.Equal("[a]", await other.AskAsync("LRANGE k 0 -1"));
+        using Wire reader = await server.ConnectAsync();
+        Assert.Equal(left, await reader.AskAsync("LRANGE k 0 -1"));
     }
 
-    // A failover disconnects subscribers, even if no command fails. Celery then closes its other connections, without
+    [Fact]
+    public async Task A_reset_returns_no_job_if_input_has_followed_the_reply()
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
+        using Wire other = await server.ConnectAsync();
+        using var socket = new TcpClient { LingerState = new LingerOption(enable: true, seconds: 0) };
+        await socket.ConnectAsync(IPAddress.Loopback, server.Port);
+        using var worker = new Wire(socket);
+        await worker.SendAsync("RPUSH k a", "BLPOP k 0");
+        await worker.AskAsync("PING");
+
+        socket.Client.Close(timeout: 0);
+
+        await Eventually.TrueAsync(() => server.RedisServices.Sessions.Count < 2);
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal("[]", await other.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Fact]
+    public async Task A_process_that_stops_serves_its_workers_until_their_pops_are_decided_and_hands_out_no_more()
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
+        using Wire worker = await server.ConnectAsync();
+        await worker.SendAsync("RPUSH k a b", "BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+
+        server.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+
+        Assert.Equal("+OK", await worker.AskAsync("SET started a"));
+        await worker.WriteAsync(Wire.Encode("BLPOP k 0"));
+        Task<string?> closed = worker.ReadAsync();
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return closed.IsCompleted;
+        });
+        Assert.Null(await closed);
+        await WaitUntilPopsResolvedAsync(server, time);
+        QueryResult left = await server.Node.QueryAsync(
+            new([
+                [TestCommands.Parse("LRANGE k 0 -1")],
+            ])
+        );
+        Assert.Equal("*1 $1 b", left.Pipelines![0].Results[0].Text());
+    }
+
+    // A gap disconnects subscribers, even if no command fails. Celery then closes its other connections, without
     // reading the reply of its pop. A busy worker does that only after its job.
     [Theory]
     [InlineData("disconnect, pop, close", "[a b c]")]
@@ -327,7 +362,9 @@ public sealed class UnackedPopTests
             store: node => new SlowStore(node)
             {
                 OnExchange = async request =>
-                    request.Kind == MessageRequestKind.Poll ? await poll.Task : await node.CallBrokerAsync(request),
+                    request is { Kind: MessageRequestKind.Poll, IsUrgent: false }
+                        ? await poll.Task
+                        : await node.CallBrokerAsync(request),
             }
         );
         using Wire worker = await server.ConnectAsync();
@@ -345,7 +382,7 @@ public sealed class UnackedPopTests
                     await WaitUntilHeldAsync(time);
                     break;
                 case "work":
-                    await time.FireAsync(PopDelivery.HoldTime);
+                    await time.FireAsync(WaitTimes.PopHold);
                     await WaitUntilPopsResolvedAsync(server, time);
                     break;
                 case "disconnect":
@@ -354,7 +391,7 @@ public sealed class UnackedPopTests
                     time.Advance(Tick);
                     break;
                 case "idle":
-                    time.Advance(2 * PopDelivery.HoldTime);
+                    time.Advance(2 * WaitTimes.PopHold);
                     break;
                 default:
                     worker.Dispose();
@@ -377,7 +414,7 @@ public sealed class UnackedPopTests
         await worker.AskAsync("BLPOP k 0");
         await Eventually.TrueAsync(() => time.HasTimer(Tick));
 
-        time.Advance(2 * PopDelivery.HoldTime);
+        time.Advance(2 * WaitTimes.PopHold);
         worker.Dispose();
 
         await WaitUntilPopsResolvedAsync(server, time);
@@ -420,18 +457,24 @@ public sealed class UnackedPopTests
         await Eventually.TrueAsync(() =>
         {
             time.FireAll(Tick);
-            time.FireAll(ClusterCalls.RetryPause); // on a busy machine, the node can time out
+            time.FireAll(WaitTimes.RetryPause); // on a busy machine, the node can time out
             return Volatile.Read(ref extended) >= Jobs;
         });
         _nodeTime.Advance(TimeSpan.FromSeconds(7));
         time.Advance(TimeSpan.FromSeconds(7));
-        await Eventually.TrueAsync(async () => await producer.AskAsync("LLEN marker") == ":1");
+        await Eventually.TrueAsync(async () =>
+        {
+            // The primary sees its time pass, but the time of day stays before the postponed deadlines.
+            _nodeTime.Advance(TimeSpan.FromMilliseconds(100));
+            _nodeTime.JumpWall(TimeSpan.FromMilliseconds(-100));
+            return await producer.AskAsync("LLEN marker") == ":1";
+        });
         await Task.WhenAll(
             workers.Select(
                 async (worker, i) =>
                 {
                     Assert.Equal($"[{i} {job}]", await worker.ReadAsync());
-                    await worker.AskAsync("PING");
+                    await worker.WriteAsync(Wire.Encode("BLPOP empty 0"));
                 }
             )
         );
@@ -482,11 +525,11 @@ public sealed class UnackedPopTests
         }
 
         string[] replies = await tenant.SendAsync($"AUTH {token}", "SELECT 1", "FLUSHDB");
-        time.Advance(PopDelivery.HoldTime);
+        time.Advance(WaitTimes.PopHold);
         await Eventually.TrueAsync(async () =>
         {
             time.FireAll(Tick);
-            time.FireAll(PopDelivery.HoldTime);
+            time.FireAll(WaitTimes.PopHold);
             return await server.UnackedPopsAsync() is [];
         });
 
@@ -557,70 +600,60 @@ public sealed class UnackedPopTests
     )
     {
         var time = new TestTime { Runs = true };
-        CommandRequest? lost = null;
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
-            {
-                if (lost is not null || !BlockingTests.IsAttempt(request))
-                {
-                    return await node.WriteAsync(request);
-                }
-
-                lost = request;
-                if (hasRun)
-                {
-                    await node.WriteAsync(request);
-                }
-
-                time.Advance(ClusterCalls.MaxWait);
-                return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
-            },
-        });
+        var lost = new LostWrite(time, BlockingTests.IsAttempt) { HasRun = hasRun };
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: lost.StoreOf);
         using Wire worker = await server.ConnectAsync();
         await worker.AskAsync("RPUSH k a b");
 
         await worker.WriteAsync(Wire.Encode(pop));
+        Task<string?> reading = worker.ReadAsync();
+        await Eventually.TrueAsync(() => reading.IsCompleted || server.RedisServices.Waiters.Count > 0);
+        await (reply is ['[', ..] ? Task.CompletedTask : reading);
+        lost.LetFencePass();
 
-        Assert.Equal(reply, (await worker.ReadAsync())?.Split(" the ")[0]);
-        await server.Node.WriteAsync(lost!); // arrives late
+        Assert.Equal(reply, (await reading)?.Split(" the ")[0]);
+        worker.Dispose();
+        await server.Node.WriteAsync(lost.Request!); // arrives late
         await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
         using Wire client = await server.ConnectAsync();
         Assert.Equal(left, await client.AskAsync("LRANGE k 0 -1"));
     }
 
-    // A write of "previous" is slow. A write of "unacked" can end with an unknown outcome.
-    private Task<TestServer> StartForCeleryAsync(TestTime time, bool writeFails, Task? mayFail = null) =>
+    // Writes of "waits" and of "fails" wait for a task. The latter then have an unknown outcome.
+    private Task<TestServer> StartForWorkersAsync(TestTime time, Task? mayEnd = null) =>
         TestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
         {
             OnWrite = async request =>
             {
-                string[] keys = request.Pipelines[0][0].AllKeys;
-                if (writeFails && keys is ["unacked"])
+                List<string> keys = request.ListKeys();
+                await (keys is ["waits" or "fails"] ? mayEnd ?? Task.CompletedTask : Task.CompletedTask);
+                if (keys is not ["fails"])
                 {
-                    await (mayFail ?? Task.CompletedTask);
-                    time.Advance(ClusterCalls.MaxWait);
-                    return new WriteResult(WriteOutcome.Unknown, default, "", "lost");
+                    return await node.WriteAsync(request);
                 }
 
-                time.Advance(keys is ["previous"] ? PopDelivery.HoldTime / 2 : TimeSpan.Zero);
-                return await node.WriteAsync(request);
+                return request.IsRepeat
+                    ? SlowStore.Unknown with
+                    {
+                        Outcome = WriteOutcome.PositionExpired,
+                    }
+                    : SlowStore.Unknown;
             },
         });
 
-    // Waits until the client's machine has acknowledged the reply, and the node waits for the client's next command.
+    // Waits until the client's machine has acknowledged the reply, and the node holds the pop.
     private static Task WaitUntilHeldAsync(TestTime time) =>
         Eventually.TrueAsync(() =>
         {
             time.FireAll(Tick);
-            return time.HasTimer(PopDelivery.HoldTime);
+            return time.HasTimer(WaitTimes.PopHold);
         });
 
     private static Task WaitUntilPopsResolvedAsync(TestServer server, TestTime time) =>
         Eventually.TrueAsync(async () =>
         {
             time.FireAll(Tick);
-            time.FireAll(ClusterCalls.RetryPause);
+            time.FireAll(WaitTimes.RetryPause);
 
             // A stop waits for the last pops, and their timers fire only here.
             return await server.UnackedPopsAsync() is []

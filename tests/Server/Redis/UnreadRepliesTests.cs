@@ -230,7 +230,7 @@ public sealed class UnreadRepliesTests
     private Task RetryUntilAsync(Task task) =>
         Eventually.TrueAsync(() =>
         {
-            _time.FireAll(RedisConnection.MemoryRetryPause);
+            _time.FireAll(WaitTimes.RetryPause);
             return task.IsCompleted;
         });
 

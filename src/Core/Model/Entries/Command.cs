@@ -41,6 +41,9 @@ public abstract record Command
     /// <summary>True if the command cannot write, and so can run outside the write queue.</summary>
     public virtual bool IsQuery => false;
 
+    /// <summary>True if the command publishes one message, and replies with the number of its receivers.</summary>
+    public virtual bool IsPublish => false;
+
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
     public virtual int SizeBytes => Entry.OverheadBytes + AllKeys.Sum(Entry.SizeOfKey);
 
@@ -57,9 +60,7 @@ public enum CostClass
     /// <summary>Work that can take long or wait for the disk, and so needs an <see cref="ICommandThread"/>.</summary>
     Heavy = 1,
 
-    /// <summary>
-    /// Work of the Lua interpreter. A script could crash it, so a script is never sent to two primaries.
-    /// </summary>
+    /// <summary>Work of the Lua interpreter. A script could crash it, and so a primary.</summary>
     Script = 2,
 }
 
@@ -86,10 +87,10 @@ public enum CommandStatus
 
 /// <summary>The result of a command.</summary>
 /// <param name="Status">The way in which it has ended.</param>
-/// <param name="Reply">
-/// The reply; null if the request was repeated, and the reply was too large for the idempotency record.
+/// <param name="Reply">The reply; null with <see cref="CommandStatus.TooCostly"/>.</param>
+/// <param name="MessageIndex">
+/// If the command <see cref="Command.IsPublish"/>, the index of its message among those of the batch.
 /// </param>
-/// <param name="MustKeep">True if the reply is the only copy of removed data, and so must not be dropped.</param>
 /// <param name="Time">The time that the command took; zero unless it ran on an <see cref="ICommandThread"/>.</param>
 /// <param name="OtherKeys">
 /// The keys that a script has changed without declaring them. A repeated request has none.
@@ -103,7 +104,7 @@ public enum CommandStatus
 public readonly record struct CommandResult(
     [property: Id(0)] CommandStatus Status,
     [property: Id(1)] byte[]? Reply,
-    [property: Id(2)] bool MustKeep = false,
+    [property: Id(2)] int? MessageIndex = null,
     [property: Id(3)] TimeSpan Time = default,
     [property: Id(4)] string[]? OtherKeys = null,
     [property: Id(5)] bool IsOverLimit = false,

@@ -5,14 +5,14 @@ namespace Diststore.Core.Model.Entries;
 /// command does not stop the others.
 /// </summary>
 /// <param name="Pipelines">
-/// The commands of each client. Empty only for an <see cref="Attempt.Fence"/>, or for a confirmation: a request that
-/// only carries <paramref name="Confirmed"/>.
+/// The commands of each client. Empty only for a probe, or for a confirmation: a request that only carries
+/// <paramref name="Confirmed"/>.
 /// </param>
 /// <param name="IdempotencyToken">A short-lived idempotency token; null for a query or a confirmation.</param>
 /// <param name="MaxBytes">The maximum length of each value.</param>
 /// <param name="ExpectedCost">
-/// If the client's previous request was slow, the time that it took at the primary; otherwise zero. Such clients wait
-/// in a separate queue. With zero, a query gets only a few milliseconds, and a costlier pipeline gets no results.
+/// The time that the request will probably take at the primary, if that is long; otherwise zero. Such requests wait in
+/// a separate queue. With zero, a query gets only a few milliseconds, and a costlier pipeline gets no results.
 /// </param>
 /// <param name="Confirmed">
 /// The <see cref="IdempotencyToken.Key"/> of each earlier request whose results the sender has received.
@@ -28,6 +28,9 @@ public sealed record CommandRequest(
     [property: Id(5)] bool IsLarge = false
 ) : PrimaryRequest
 {
+    /// <summary>The <see cref="ExpectedCost"/> of a query that is probably cheap, but may take as long as it needs.</summary>
+    public static TimeSpan MinCostAlone { get; } = TimeSpan.FromMilliseconds(1);
+
     /// <summary>The commands of all pipelines.</summary>
     public IEnumerable<Command> Commands => Pipelines.SelectMany(static pipeline => pipeline);
 
@@ -43,15 +46,15 @@ public sealed record CommandRequest(
 
 /// <summary>The result of a pipeline. A request has results only for the pipelines that fit into its batch.</summary>
 /// <param name="Results">
-/// The results of the first commands. The sender sends the others again: the batch was full, or the next command is a
-/// costly query.
+/// The results of the first commands. The sender sends the others again: the batch was full, the next command is a
+/// costly query or has a long reply, or its message must wait for room.
 /// </param>
 /// <param name="Versions">
 /// The newest version of each key of these commands. A deleted key has the version of its tombstone, and a key with
 /// neither a value nor a tombstone has zero.
 /// </param>
-/// <param name="HasPendingMessages">
-/// True if messages that these commands published may be on their way to subscribers.
+/// <param name="PublishedAt">
+/// The first position of the batch, if messages of these commands may be on their way to subscribers.
 /// </param>
 /// <param name="HasManyKeys">
 /// True if the commands have more than <see cref="Command.MaxKeys"/> keys. The result then has no versions and no
@@ -61,15 +64,17 @@ public sealed record CommandRequest(
 public sealed record PipelineResult(
     [property: Id(0)] CommandResult[] Results,
     [property: Id(1)] KeyVersion[] Versions,
-    [property: Id(2)] bool HasPendingMessages = false,
+    [property: Id(2)] LogPosition? PublishedAt = null,
     [property: Id(3)] bool HasManyKeys = false
 );
 
 /// <summary>The result of a request whose commands are all queries.</summary>
 /// <param name="Pipelines">The results of the first pipelines; null if the request has failed.</param>
 /// <param name="Detail">The reason for a failure, for the client.</param>
+/// <param name="IsTooLarge">True if the request exceeds a limit, so that no further attempt can succeed.</param>
 [GenerateSerializer, Immutable, Alias("diststore.queryresult")]
 public sealed record QueryResult(
     [property: Id(0)] PipelineResult[]? Pipelines,
-    [property: Id(1)] string? Detail = null
+    [property: Id(1)] string? Detail = null,
+    [property: Id(2)] bool IsTooLarge = false
 );

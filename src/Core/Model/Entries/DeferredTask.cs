@@ -6,7 +6,11 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Kind">The kind of the work.</param>
 /// <param name="Id">A name that is unique within the kind.</param>
 /// <param name="State">The rest of the work, in a format of the <see cref="ICommandEngine"/>.</param>
-public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State);
+public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State)
+{
+    /// <summary>The time in which a pop must be acknowledged. See <see cref="TaskKind.RequeuePop"/>.</summary>
+    public static TimeSpan AckTime { get; } = TimeSpan.FromSeconds(10);
+}
 
 /// <summary>
 /// The kinds of deferred tasks. The store has an index for each, so a backlog of one kind delays no other.

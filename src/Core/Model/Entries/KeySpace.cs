@@ -20,7 +20,7 @@ public sealed class KeySpace
     /// </summary>
     public const int LookupWork = 512;
 
-    /// <summary>The most keyspace events that a batch collects. So many exceed the broker's limit anyway.</summary>
+    /// <summary>The most keyspace events that a batch collects. So many exceed the backlog's limit anyway.</summary>
     internal const int MaxEvents = 1 << 16;
 
     private const int WorkBetweenClockReadings = 16 << 10;
@@ -84,11 +84,6 @@ public sealed class KeySpace
     /// <summary>The number of changes, messages and events of the batch. If it rises, a command has written.</summary>
     public int WriteCount { get; private set; }
 
-    /// <summary>
-    /// True if the current command has removed elements. Its reply is then their only copy, and must not be lost.
-    /// </summary>
-    public bool HasRemovedElements { get; set; }
-
     /// <summary>The <see cref="CommandResult.Hits"/> of the current command.</summary>
     public int Hits { get; set; }
 
@@ -118,6 +113,9 @@ public sealed class KeySpace
 
     /// <summary>The ids of the trees that commands have created.</summary>
     internal List<string> NewTrees { get; } = [];
+
+    /// <summary>True if the subscribers lag so far behind that a PUBLISH must wait.</summary>
+    internal bool IsBacklogFull { get; init; }
 
     /// <summary>The messages to publish after the commit.</summary>
     internal List<Message> Messages { get; } = [];
@@ -336,8 +334,7 @@ public sealed class KeySpace
             NewTrees.Count,
             Messages.Count,
             Events.Count,
-            ExpiredKeys.Count,
-            HasRemovedElements
+            ExpiredKeys.Count
         );
     }
 
@@ -373,7 +370,6 @@ public sealed class KeySpace
         _writtenBytes = counters.WrittenBytes;
         NewTrees.RemoveRange(counters.Trees, NewTrees.Count - counters.Trees);
         Messages.RemoveRange(counters.Messages, Messages.Count - counters.Messages);
-        HasRemovedElements = counters.HasRemovedElements;
 
         // Expired keys keep their tombstones, and so their events.
         Events.RemoveRange(counters.Events, Events.Count - counters.Events);
@@ -390,7 +386,6 @@ public sealed class KeySpace
         _commandNumber++;
         _readBytes = 0;
         _writtenBytes = 0;
-        HasRemovedElements = false;
         Clock.Restart(isWallTime: Limits.IsLarge);
     }
 
@@ -513,8 +508,7 @@ public sealed class KeySpace
         int Trees,
         int Messages,
         int Events,
-        int ExpiredKeys,
-        bool HasRemovedElements
+        int ExpiredKeys
     );
 
     // All that a rollback needs.

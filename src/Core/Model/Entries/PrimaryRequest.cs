@@ -37,14 +37,10 @@ public abstract record PrimaryRequest
         };
 
     /// <summary>
-    /// Returns the attempt that follows an unknown outcome. A request with a script is fenced. Otherwise a script that
-    /// has crashed one master would crash the other one too.
+    /// Returns the attempt that follows an unknown outcome. Commands are fenced. Only their sender knows whether they
+    /// may run again: their client may have gone, and a script may have crashed the primary.
     /// </summary>
-    public PrimaryRequest AfterUnknownOutcome()
-    {
-        bool isFence = HasScript || IdempotencyToken!.Attempt == Attempt.Fence;
-        return As(isFence ? Attempt.Fence : Attempt.Repeat);
-    }
+    public PrimaryRequest AfterUnknownOutcome() => As(this is CommandRequest ? Attempt.Fence : Attempt.Repeat);
 }
 
 /// <summary>The kinds of attempts of a request with an idempotency token.</summary>

@@ -9,7 +9,6 @@ public interface IRedisLocator
 
 /// <summary>The Redis ports of other nodes, each as <c>redis://host:port</c>.</summary>
 /// <param name="HasView">False before the first election.</param>
-/// <param name="IsPrimaryLost">True if the node has reached no primary for 3 s, directly or through a relay.</param>
 /// <param name="Primary">The primary's port; null if the node is the primary, relays, or knows no such port.</param>
 /// <param name="Others">The ports of the members that have replied to a ping. They include the masters.</param>
-public sealed record RedisLocations(bool HasView, bool IsPrimaryLost, string? Primary, string[] Others);
+public sealed record RedisLocations(bool HasView, string? Primary, string[] Others);

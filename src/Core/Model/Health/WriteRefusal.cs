@@ -77,6 +77,7 @@ internal static class RefusalText
     public const string ExpiryPending = "some of these keys have expired, but their deletes are pending; try again";
     public const string LargeIsOff = "this command has too many keys or bytes, and large commands are turned off";
 
+    public const string BacklogFull = "the subscribers lag too far behind; publish more slowly";
     public const string LargeWriteRuns = "a large command is running; try again";
 
     public const string LargeMustWait =

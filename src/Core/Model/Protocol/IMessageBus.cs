@@ -9,10 +9,7 @@ namespace Diststore.Core.Model.Protocol;
 /// </summary>
 public interface IMessageBus
 {
-    /// <summary>
-    /// Sends a request to the <c>PubSubBroker</c> of the primary. Repeats the request after a failover, if repeating is
-    /// safe.
-    /// </summary>
+    /// <summary>Sends a request to the <c>PubSubBroker</c> of the primary. Each request is safe to repeat.</summary>
     ValueTask<MessageReply> CallBrokerAsync(MessageRequest request);
 }
 
@@ -35,71 +32,56 @@ public sealed record Message(
     [property: Id(3)] KeyEventMask Event = KeyEventMask.None
 )
 {
-    /// <summary>Takes the place of keyspace events for which the primary has no room.</summary>
+    /// <summary>Takes the place of keyspace events for which the backlog has no room.</summary>
     public static Message LostEvents { get; } = new(Channel: [], Payload: null, Event: KeyEventMask.Channels);
+
+    /// <summary>True for a keyspace event.</summary>
+    public bool IsEvent => Event != KeyEventMask.None;
 
     /// <summary>Its approximate memory including its slot in a queue, in bytes.</summary>
     public int SizeBytes => (2 * Command.ArgumentOverheadBytes) + Channel.Length + (Payload?.Length ?? 0);
+
+    /// <summary>Returns the sum of the messages' <see cref="SizeBytes"/>.</summary>
+    public static long SizeOf(IEnumerable<Message> messages) => messages.Sum(static message => (long)message.SizeBytes);
 }
 
 /// <summary>The kinds of a <see cref="MessageRequest"/>.</summary>
 public enum MessageRequestKind
 {
-    /// <summary>
-    /// Passes messages to all broker sessions, and waits until their processes have counted the receivers.
-    /// </summary>
-    Publish = 0,
+    /// <summary>Confirms the messages through a position, and waits a while for the next ones.</summary>
+    Poll = 0,
 
-    /// <summary>Opens a broker session, for a process that has subscribers.</summary>
-    Join = 1,
+    /// <summary>Closes a broker session, so that no publisher waits for it.</summary>
+    Leave = 1,
 
-    /// <summary>Confirms the last messages of a session, and waits a while for the next ones.</summary>
-    Poll = 2,
-
-    /// <summary>Closes a session.</summary>
-    Leave = 3,
-
-    /// <summary>Waits like a publisher, until all sessions have confirmed the messages so far.</summary>
-    Drain = 4,
-
-    /// <summary>
-    /// Makes a session get keyspace events. Waits until the earlier ones are confirmed, so that a new subscriber gets
-    /// none of those.
-    /// </summary>
-    StartEvents = 5,
+    /// <summary>Waits until all sessions have confirmed the messages of a batch, and returns their receivers.</summary>
+    Drain = 2,
 }
 
-/// <summary>A request of a process to the primary.</summary>
+/// <summary>A request of a process to the primary's broker.</summary>
 /// <param name="Kind">The kind of the request.</param>
-/// <param name="Id">The id of the publishing process, or of the broker session.</param>
-/// <param name="Number">
-/// A counter. Its meaning depends on <paramref name="Kind"/>. In a poll, it is the number of replies with messages that
-/// the session has received, and so confirms the last such reply. In a publish request, it is the number of the
-/// publisher's earlier requests that ended with an unknown outcome. Such an earlier request may still be on its way.
-/// The primary refuses a request with a lower number than it has seen from that publisher. So delayed messages cannot
-/// arrive after newer messages.
+/// <param name="Session">The id of the broker session, which the process chooses.</param>
+/// <param name="Timeline">In a poll, the timeline of the position.</param>
+/// <param name="Position">
+/// In a poll, the position of the last reply; null to begin at the primary's committed position. In a drain, the
+/// <see cref="PipelineResult.PublishedAt"/>.
 /// </param>
-/// <param name="Messages">The messages to publish.</param>
-/// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
-/// <param name="EventSwitch">
-/// Odd while the session wants keyspace events. It rises with each change, so that a delayed request has no effect.
+/// <param name="Receivers">For each message of the last reply, without the events, the number of its receivers.</param>
+/// <param name="WantsEvents">True if the reply must include keyspace events.</param>
+/// <param name="IsUrgent">
+/// True if the poll does not wait. A reply without <see cref="MessageReply.HasMore"/> then covers all acknowledged
+/// writes.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.messagerequest")]
 public sealed record MessageRequest(
     [property: Id(0)] MessageRequestKind Kind,
-    [property: Id(1)] Guid Id = default,
-    [property: Id(2)] long Number = 0,
-    [property: Id(3)] Message[]? Messages = null,
+    [property: Id(1)] Guid Session = default,
+    [property: Id(2)] Guid Timeline = default,
+    [property: Id(3)] LogPosition? Position = null,
     [property: Id(4)] int[]? Receivers = null,
-    [property: Id(5)] long EventSwitch = 0
-)
-{
-    /// <summary>
-    /// True if the request may be sent again after an unknown outcome. A request with messages must not be sent again,
-    /// because the messages could arrive twice.
-    /// </summary>
-    public bool IsRepeatable => Messages is null || Messages.Length == 0;
-}
+    [property: Id(5)] bool WantsEvents = false,
+    [property: Id(6)] bool IsUrgent = false
+);
 
 /// <summary>The outcome of a <see cref="MessageRequest"/>.</summary>
 public enum MessageOutcome
@@ -107,38 +89,30 @@ public enum MessageOutcome
     /// <summary>Done.</summary>
     Done = 0,
 
-    /// <summary>No primary has taken the request. Nothing was done.</summary>
+    /// <summary>No primary has answered.</summary>
     Unavailable = 1,
 
-    /// <summary>
-    /// The primary holds too many messages or broker sessions, or a newer request has overtaken the request. Nothing
-    /// was done.
-    /// </summary>
-    Refused = 2,
-
-    /// <summary>The answer was lost. The messages may arrive.</summary>
-    Unknown = 3,
-
-    /// <summary>The primary does not know the broker session. The calling process may have missed messages.</summary>
-    Gap = 4,
+    /// <summary>The primary's backlog does not cover the position, so the process may have missed messages.</summary>
+    Gap = 2,
 }
 
 /// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
 /// <param name="Outcome">The outcome.</param>
-/// <param name="BrokerSession">The id of the session that a <see cref="MessageRequestKind.Join"/> has opened.</param>
-/// <param name="Messages">
-/// The next messages of a session, if there are any. After a reply with messages, the polling process adds one to the
-/// <see cref="MessageRequest.Number"/> of its next poll.
-/// </param>
+/// <param name="Timeline">The timeline for the next poll.</param>
+/// <param name="Position">The position for the next poll.</param>
+/// <param name="Messages">The messages after the poll's position, through that of this reply.</param>
+/// <param name="HasMore">True if further messages did not fit.</param>
 /// <param name="Receivers">
-/// For each published message, the number of its receivers in all processes that have answered in time.
+/// After a drain, the number of receivers of each message of the batch; null if no session has counted any.
 /// </param>
 /// <param name="View">The newest view that the called node knows, if it is not the primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.messagereply")]
 public sealed record MessageReply(
     [property: Id(0)] MessageOutcome Outcome,
-    [property: Id(1)] Guid BrokerSession = default,
-    [property: Id(2)] Message[]? Messages = null,
-    [property: Id(3)] int[]? Receivers = null,
-    [property: Id(4)] MasterView? View = null
+    [property: Id(1)] Guid Timeline = default,
+    [property: Id(2)] LogPosition Position = default,
+    [property: Id(3)] Message[]? Messages = null,
+    [property: Id(4)] bool HasMore = false,
+    [property: Id(5)] int[]? Receivers = null,
+    [property: Id(6)] MasterView? View = null
 );

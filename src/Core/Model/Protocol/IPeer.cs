@@ -127,7 +127,7 @@ public interface IPeer : INamedNode
     [Alias("QueryOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request);
 
-    /// <summary>Publishes or fetches pub/sub messages, on the primary.</summary>
+    /// <summary>Fetches pub/sub messages or waits for their delivery, on the primary.</summary>
     [Alias("CallBrokerOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request);
 

@@ -73,11 +73,16 @@ public sealed record PrefixDeleteReply(
 /// <param name="OrderedAt">
 /// The primary's wall clock when it ordered the batch. The age of the batch's tombstones counts from this time.
 /// </param>
+/// <param name="Messages">
+/// The keyspace events of its commands, followed by their messages. They are never persisted, so they are unknown
+/// (null) in a batch that was read from disk.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.batch")]
 public sealed record Batch(
     [property: Id(0)] LogPosition Before,
     [property: Id(1)] ImmutableArray<Entry> Entries,
-    [property: Id(2)] DateTimeOffset OrderedAt
+    [property: Id(2)] DateTimeOffset OrderedAt,
+    [property: Id(3)] Message[]? Messages = null
 )
 {
     /// <summary>The position of the first entry.</summary>
@@ -92,8 +97,8 @@ public sealed record Batch(
             .Where(static entry => !SystemKeys.IsSystem(entry.Key))
             .Select(static entry => new ChangedKey(entry.Key, entry.Version));
 
-    /// <summary>Returns the sum of the entries' <see cref="Entry.SizeBytes"/>.</summary>
-    public long CountBytes() => Entries.Sum(static entry => (long)entry.SizeBytes);
+    /// <summary>Returns the approximate memory of its entries and messages, in bytes.</summary>
+    public long CountBytes() => Entries.Sum(static entry => (long)entry.SizeBytes) + Message.SizeOf(Messages ?? []);
 }
 
 /// <summary>

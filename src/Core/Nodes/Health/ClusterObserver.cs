@@ -98,11 +98,11 @@ internal sealed class ClusterObserver(
         && views.Newest == view;
 
     /// <summary>
-    /// Returns whether the primary has answered no ping for this time. The last ping must have failed, so a pause of
+    /// The time for which the primary has answered no ping. It is zero unless the last ping has failed, so a pause of
     /// this process alone does not count. Thread-safe.
     /// </summary>
-    public bool IsPrimarySilentFor(TimeSpan time) =>
-        _wasPrimarySilent && context.Time.GetElapsedTime(Volatile.Read(ref _primaryRepliedAt)) >= time;
+    public TimeSpan PrimarySilence =>
+        _wasPrimarySilent ? context.TimeSince(Volatile.Read(ref _primaryRepliedAt)) : TimeSpan.Zero;
 
     /// <summary>Runs until the node stops.</summary>
     public async Task RunAsync()

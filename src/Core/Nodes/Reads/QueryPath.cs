@@ -4,11 +4,13 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Health;
 using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary;
 
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Forwards queries, listings, reads of changes and the start of backups to a master. Node scheduler only.
+/// Forwards the requests that are safe to repeat to a master: queries, listings, reads of changes, calls to the broker
+/// and the start of backups. Node scheduler only.
 /// </summary>
 internal sealed class QueryPath(
     NodeContext context,
@@ -74,6 +76,13 @@ internal sealed class QueryPath(
         };
     }
 
+    /// <summary>Sends a request to the primary's <see cref="PubSubBroker"/>.</summary>
+    public async Task<MessageReply> CallBrokerAsync(MessageRequest request)
+    {
+        MessageReply? reply = await locator.CallPrimaryAsync<MessageReply>(view => CallBrokerOnceAsync(view, request));
+        return reply ?? new MessageReply(MessageOutcome.Unavailable);
+    }
+
     /// <summary>Starts a backup. Prefers the secondary, because the primary has more work.</summary>
     public async Task<BackupStart> StartBackupAsync()
     {
@@ -109,6 +118,16 @@ internal sealed class QueryPath(
                 CallTimeouts.LargeCommand
             )
             : context.CallAsync(primary, peer => peer.QueryOnPrimaryAsync(request), locator.Timeout);
+
+    private async Task<PrimaryAttempt<MessageReply>> CallBrokerOnceAsync(MasterView view, MessageRequest request)
+    {
+        TimeSpan timeout = PubSubBroker.MaxDrainTime + context.Settings.ReplyTimeout;
+        MessageReply? reply = roleManager.Primary is { } primary
+            ? await primary.Broker.HandleAsync(request)
+            : await context.CallAsync(view.Primary.Name, peer => peer.CallBrokerOnPrimaryAsync(request), timeout);
+        bool hasFailed = reply is null or { Outcome: MessageOutcome.Unavailable };
+        return hasFailed ? PrimaryAttempt<MessageReply>.Failed(reply?.View) : reply!;
+    }
 
     private async Task<PrimaryAttempt<ListResult>> ListOnceAsync(MasterView view, ListQuery query)
     {

@@ -252,6 +252,7 @@ internal sealed class WritePath(
             reply.Failed,
             reply.IsReplay,
             reply.Pipelines,
-            reply.Committed
+            reply.Committed,
+            reply.View?.Primary.IncarnationId ?? Guid.Empty
         );
 }

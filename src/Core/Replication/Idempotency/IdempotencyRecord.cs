@@ -15,7 +15,6 @@ internal static class IdempotencyRecord
     private const byte NormalFormat = 1;
     private const byte ShortLivedFormat = 2;
     private const byte PipelinesFormat = 3;
-    private const int MaxRepliesBytes = 4 << 10; // for the replies of one pipeline
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
 
@@ -112,29 +111,32 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of a <see cref="CommandRequest"/>. Each pipeline has the number of its results. Each result
-    /// has its status, the length of its reply plus one, and the reply; an omitted reply has only a 0. Apart from those
-    /// that must be kept, the replies of a pipeline are omitted if they exceed 4 KiB together. The record needs no
-    /// fingerprint, because its idempotency key is random.
+    /// Encodes the record of a <see cref="CommandRequest"/>. Each pipeline has the epoch and the sequence of its
+    /// messages, or two zeros, and the number of its results. Each result has its status, the index of its message plus
+    /// one, the length of its reply, and the reply. The record needs no fingerprint, because its idempotency key is
+    /// random.
     /// </summary>
-    /// <param name="pipelines">The results.</param>
-    /// <param name="omitsOptionalReplies">True to omit all replies that may be omitted.</param>
-    public static byte[] OfPipelines(PipelineResult[] pipelines, bool omitsOptionalReplies)
+    public static byte[] OfPipelines(PipelineResult[] pipelines)
     {
         using var bytes = new MemoryStream();
         using var record = new BinaryWriter(bytes);
         record.Write(PipelinesFormat);
         foreach (PipelineResult pipeline in pipelines)
         {
-            long optionalBytes = pipeline.Results.Sum(static result => result.MustKeep ? 0L : result.Reply!.Length);
-            bool keepsAll = !omitsOptionalReplies && optionalBytes <= MaxRepliesBytes;
-            record.Write7BitEncodedInt(pipeline.Results.Length);
-            foreach (CommandResult result in pipeline.Results)
+            record.Write7BitEncodedInt64(pipeline.PublishedAt?.Epoch ?? 0);
+            record.Write7BitEncodedInt64(pipeline.PublishedAt?.Sequence ?? 0);
+
+            // A command that has exceeded a limit has changed nothing. Without a result, its sender sends it again.
+            CommandResult[] results = pipeline.Results is [.. var before, { IsOverLimit: true }]
+                ? before
+                : pipeline.Results;
+            record.Write7BitEncodedInt(results.Length);
+            foreach (CommandResult result in results)
             {
-                byte[]? reply = keepsAll || result.MustKeep ? result.Reply : null;
                 record.Write((byte)result.Status);
-                record.Write7BitEncodedInt(reply is null ? 0 : reply.Length + 1);
-                record.Write(reply.AsSpan());
+                record.Write7BitEncodedInt(result.MessageIndex + 1 ?? 0);
+                record.Write7BitEncodedInt(result.Reply!.Length);
+                record.Write(result.Reply);
             }
         }
 
@@ -155,15 +157,17 @@ internal static class IdempotencyRecord
         List<PipelineResult> pipelines = [];
         while (reader.BaseStream.Position < record.Length)
         {
+            var publishedAt = new LogPosition(reader.Read7BitEncodedInt64(), reader.Read7BitEncodedInt64());
             var results = new CommandResult[reader.Read7BitEncodedInt()];
             for (int i = 0; i < results.Length; i++)
             {
                 var status = (CommandStatus)reader.ReadByte();
-                int length = reader.Read7BitEncodedInt() - 1;
-                results[i] = new CommandResult(status, length < 0 ? null : reader.ReadBytes(length));
+                int messageIndex = reader.Read7BitEncodedInt() - 1;
+                byte[] reply = reader.ReadBytes(reader.Read7BitEncodedInt());
+                results[i] = new CommandResult(status, reply, messageIndex < 0 ? null : messageIndex);
             }
 
-            pipelines.Add(new PipelineResult(results, Versions: [], HasPendingMessages: true));
+            pipelines.Add(new PipelineResult(results, Versions: [], publishedAt == default ? null : publishedAt));
         }
 
         return [.. pipelines];

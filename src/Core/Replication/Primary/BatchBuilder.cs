@@ -43,7 +43,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             }
         }
 
-        return _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now);
+        return _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now, CollectMessages());
     }
 
     /// <summary>Evaluates a <see cref="Transaction"/>, and adds its entries to the batch.</summary>
@@ -112,6 +112,12 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     /// <summary>Adds the changes of the key space to the batch.</summary>
     public void AssignVersions() => keys.TakeChanges(Add);
 
+    private Message[] CollectMessages()
+    {
+        bool hasTooManyEvents = Message.SizeOf(keys.Events) > MessageBacklog.MaxEventBytes;
+        return hasTooManyEvents ? [Message.LostEvents, .. keys.Messages] : [.. keys.Events, .. keys.Messages];
+    }
+
     private WriteEvaluation Execute(WaitingWrite write, PipelineEvaluator evaluator)
     {
         var request = (CommandRequest)write.Request;
@@ -120,10 +126,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         // Otherwise a late duplicate would be evaluated again.
         foreach (string key in request.Confirmed ?? [])
         {
-            AddSystemKey(
-                SystemKeys.ShortIdempotencyRecord(key),
-                IdempotencyRecord.OfPipelines([], omitsOptionalReplies: true)
-            );
+            AddSystemKey(SystemKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([]));
         }
 
         int writesBefore = keys.WriteCount;
@@ -134,10 +137,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         bool needsRecord = keys.WriteCount > writesBefore || request.IsRepeat;
         if (needsRecord && write.RecordKey is { } recordKey)
         {
-            AddSystemKey(
-                recordKey,
-                IdempotencyRecord.OfPipelines(pipelines, omitsOptionalReplies: usage.ShortIdempotency.IsHalfFull)
-            );
+            AddSystemKey(recordKey, IdempotencyRecord.OfPipelines(pipelines));
         }
 
         return new WriteEvaluation(WriteOutcome.Done, Wrote: needsRecord, Pipelines: pipelines);
@@ -223,7 +223,4 @@ internal readonly record struct StoreUsage(
 /// <summary>The state of one kind of idempotency records: the normal or the short-lived ones.</summary>
 /// <param name="IsFull">The records have reached their limit.</param>
 /// <param name="ExpiredThrough">Records through this sequence have expired.</param>
-/// <param name="IsHalfFull">
-/// The records have reached half of their limit. The records of pipelines then omit the replies.
-/// </param>
-internal readonly record struct IdempotencyUsage(bool IsFull, long ExpiredThrough, bool IsHalfFull = false);
+internal readonly record struct IdempotencyUsage(bool IsFull, long ExpiredThrough);

@@ -20,6 +20,7 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
     // true cost, fair queueing would put a hundred steps before a client whose last command took one second.
     private static readonly TimeSpan ExpectedCost = TimeSpan.FromMilliseconds(100);
 
+    private readonly RequeueClock _requeueClock = new(context, primary);
     private long _pageDebt; // pages written minus pages deleted; reset when no page awaits deletion
 
     /// <summary>Runs the tasks of one kind until the role ends.</summary>
@@ -28,8 +29,8 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
         while (!primary.HasEnded)
         {
             WriteReply? reply = null;
-            bool isDelayed = kind == TaskKind.RequeuePop && primary.Writes.Large.DelaysRequeues;
-            if (primary.MayOrderWrites && !isDelayed && await NextStepsAsync(kind) is { } steps)
+            DateTimeOffset? dueThrough = kind == TaskKind.RequeuePop ? _requeueClock.Read() : context.UtcNow;
+            if (primary.MayOrderWrites && dueThrough is { } due && await NextStepsAsync(kind, due) is { } steps)
             {
                 reply = await primary.Writes.EnqueueAsync(new WaitingWrite(steps));
             }
@@ -53,8 +54,8 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
             return null;
         }
 
-        PrimaryRequest? steps = await NextStepsAsync(TaskKind.DropTree)
-            ?? await NextStepsAsync(TaskKind.DeleteSubtrees);
+        PrimaryRequest? steps = await NextStepsAsync(TaskKind.DropTree, context.UtcNow)
+            ?? await NextStepsAsync(TaskKind.DeleteSubtrees, context.UtcNow);
         if (steps is null)
         {
             _pageDebt = 0;
@@ -76,9 +77,9 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
         }
     }
 
-    private async ValueTask<PrimaryRequest?> NextStepsAsync(TaskKind kind)
+    private async ValueTask<PrimaryRequest?> NextStepsAsync(TaskKind kind, DateTimeOffset dueThrough)
     {
-        IReadOnlyList<EntryHeader> due = await context.Store.ReadExpiredAsync(context.UtcNow, MaxTasksPerRequest, kind);
+        IReadOnlyList<EntryHeader> due = await context.Store.ReadExpiredAsync(dueThrough, MaxTasksPerRequest, kind);
         Command[] steps = [.. due.Select(task => new ResumeTask(kind, SystemKeys.TaskIdOf(task.Key)))];
         return steps is [] ? null : new CommandRequest([steps], ExpectedCost: ExpectedCost);
     }

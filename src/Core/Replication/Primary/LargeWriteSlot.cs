@@ -11,17 +11,16 @@ internal sealed class LargeWriteSlot(NodeContext context)
     // A command that has ended at a limit will probably be repeated, and fail again.
     private const int PauseFactorAtLimit = 10;
 
-    // The senders of pops need time for the acknowledgements that were refused.
-    private static readonly TimeSpan RequeueDelay = TimeSpan.FromSeconds(10);
-
+    private long? _beganAt; // of the large write under way
+    private TimeSpan _finishedTime; // of all earlier ones
     private long? _endedAt; // of the last large write
     private TimeSpan _pause; // after it
 
     /// <summary>The large write that is next or under way; null if there is none.</summary>
     public WaitingWrite? Write { get; set; }
 
-    /// <summary>True if unacked pops must not be requeued now.</summary>
-    public bool DelaysRequeues => HasEndedWithin(RequeueDelay);
+    /// <summary>The time of all large writes so far, in which other writes were refused.</summary>
+    public TimeSpan TotalTime => _beganAt is { } beganAt ? _finishedTime + context.TimeSince(beganAt) : _finishedTime;
 
     /// <summary>Returns the reason to refuse an arriving write as busy, or null.</summary>
     public string? ReasonToRefuse(WaitingWrite write)
@@ -36,10 +35,15 @@ internal sealed class LargeWriteSlot(NodeContext context)
         return mustWait ? RefusalText.LargeMustWait : null;
     }
 
+    /// <summary>Notes that the loop begins <see cref="Write"/>.</summary>
+    public void Begin() => _beganAt = context.Timestamp;
+
     /// <summary>Frees the slot, and begins the pause in which only normal writes run.</summary>
-    public void Release(long beganAt)
+    public void Release()
     {
-        TimeSpan time = context.TimeSince(beganAt);
+        TimeSpan time = context.TimeSince(_beganAt!.Value);
+        _finishedTime += time;
+        _beganAt = null;
         WriteEvaluation? evaluation = Write!.Evaluation;
         _endedAt = context.Timestamp;
         _pause = evaluation is { IsOverLimit: true } ? PauseFactorAtLimit * time : time;

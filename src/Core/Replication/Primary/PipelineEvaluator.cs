@@ -14,6 +14,9 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
 {
     private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
 
+    // The idempotency record of a write keeps all replies. So the queries behind it may reply only this much.
+    private const int MaxQueryReplyBytes = 4 << 10;
+
     // No further command begins after this time, because other requests are waiting.
     private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
@@ -105,40 +108,55 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     private PipelineResult Evaluate(Command[] pipeline, long maxValueBytes)
     {
         int messagesBefore = keys.Messages.Count;
+        int queryReplyBytes = 0;
         var results = new List<CommandResult>(pipeline.Length);
         foreach (Command command in pipeline)
         {
-            // A costly read must not hold up a batch. It ends its pipeline, so that no later write overtakes it.
-            if (keys.QueryTimeLimit is null)
-            {
-                keys.MaxWork = command.IsQuery ? keys.Work + KeySpace.CheapWork : long.MaxValue;
-            }
-
-            keys.BeginCommand(maxValueBytes);
-            keys.ChangedKeys = command.Cost == CostClass.Script ? [] : null;
-            CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
-            if (result.Status == CommandStatus.TooCostly)
+            if (command.IsPublish && keys.IsBacklogFull)
             {
                 break;
             }
 
-            keys.ChangedKeys?.ExceptWith(command.AllKeys);
-            results.Add(
-                result with
-                {
-                    Time = hasTimeLimit ? keys.Clock.Read() : default,
-                    OtherKeys = keys.ChangedKeys?.ToArray(),
-                    IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
-                }
-            );
+            // A costly read must not hold up a batch. It ends its pipeline, so that no later write overtakes it.
+            bool isQueryInBatch = keys.QueryTimeLimit is null && command.IsQuery;
+            if (keys.QueryTimeLimit is null)
+            {
+                keys.MaxWork = isQueryInBatch ? keys.Work + KeySpace.CheapWork : long.MaxValue;
+            }
+
+            CommandResult result = Execute(command, maxValueBytes);
+            queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
+            if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
+            {
+                break;
+            }
+
+            results.Add(result);
             _replyBytes += result.Reply!.Length;
-            if (IsFull || results[^1].IsOverLimit)
+            if (IsFull || result.IsOverLimit)
             {
                 break;
             }
         }
 
-        return new PipelineResult([.. results], Versions: [], keys.Messages.Count > messagesBefore);
+        bool hasPublished = keys.Messages.Count > messagesBefore;
+        return new PipelineResult([.. results], Versions: [], hasPublished ? keys.FirstPosition : null);
+    }
+
+    private CommandResult Execute(Command command, long maxValueBytes)
+    {
+        int messageIndex = keys.Messages.Count;
+        keys.BeginCommand(maxValueBytes);
+        keys.ChangedKeys = command.Cost == CostClass.Script ? [] : null;
+        CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
+        keys.ChangedKeys?.ExceptWith(command.AllKeys);
+        return result with
+        {
+            MessageIndex = command.IsPublish && result.Status == CommandStatus.Ok ? messageIndex : null,
+            Time = hasTimeLimit ? keys.Clock.Read() : default,
+            OtherKeys = keys.ChangedKeys?.ToArray(),
+            IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
+        };
     }
 
     private CommandResult Resume(ResumeTask command)

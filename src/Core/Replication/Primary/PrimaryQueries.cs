@@ -10,10 +10,8 @@ namespace Diststore.Core.Replication.Primary;
 /// Node scheduler only.
 /// </summary>
 /// <remarks>
-/// A cheap query whose entries are in memory is answered at once. The others go through a multilevel feedback queue.
-/// Each level has a thread and a time limit, and a query that exceeds the limit begins again at the next level. So a
-/// query waits only for queries of a similar cost. A client has one query under way, so the clients of a level take
-/// turns.
+/// A cheap query whose entries are in memory is answered at once. The others get 5 ms on the <em>quick</em> thread, and
+/// then begin again on the <em>slow</em> thread. So a cheap query never waits for a costly one.
 /// </remarks>
 internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 {
@@ -29,13 +27,9 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
     private static readonly QueryResult LargeMustWait = new(Pipelines: null, RefusalText.LargeMustWait);
 
-    // The first thread gets several queries at once, so that it need not wait for the node's scheduler between them.
-    private readonly Level[] _levels =
-    [
-        new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16),
-        new(context, TimeSpan.FromMilliseconds(250), maxConcurrent: 1),
-        new(context, CommandLimits.Normal.Time, maxConcurrent: 1),
-    ];
+    // It gets several queries at once, so that it need not wait for the node's scheduler between them.
+    private readonly Level _quick = new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16);
+    private readonly Level _slow = new(context, CommandLimits.Normal.Time, maxConcurrent: 1);
 
     // Large commands have a thread of their own, because they would hold up all slow reads.
     private readonly Level? _largeLevel = context.Settings.LargeLimits is { } limits
@@ -51,7 +45,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
     {
         if (request.IsLarge && _largeLevel is null)
         {
-            return new QueryResult(Pipelines: null, RefusalText.LargeIsOff);
+            return new QueryResult(Pipelines: null, RefusalText.LargeIsOff, IsTooLarge: true);
         }
 
         // Later rounds keep the time of the first one. Otherwise they could meet newly expired keys again and again.
@@ -90,12 +84,19 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         return new QueryResult(Pipelines: null, RefusalText.ExpiryPending);
     }
 
+    private bool IsSlow(CommandRequest request) => request.ExpectedCost > _quick.Time;
+
     private Evaluation? EvaluateInMemory(CommandRequest request, DateTimeOffset? now)
     {
+        if (IsSlow(request))
+        {
+            return null;
+        }
+
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random)
         {
             Store = new MemoryReader(context.Store),
-            QueryTimeLimit = _levels[0].Time,
+            QueryTimeLimit = _quick.Time,
             MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
         };
         var evaluator = new PipelineEvaluator(keys, context, hasTimeLimit: false);
@@ -126,37 +127,27 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
             return null;
         }
 
-        long began = context.Timestamp;
         _largeRequestBytes += largeBytes;
         try
         {
-            foreach (Level level in _levels)
+            if (IsSlow(request))
             {
-                // A client that repeats a slow query would otherwise keep two threads busy.
-                if (level == _levels[1] && request.ExpectedCost > level.Time)
-                {
-                    continue;
-                }
-
-                Evaluation? evaluation = await level.Queue.RunAsync(
-                    async () => context.TimeSince(began) < MaxTime ? await EvaluateAsync(level, request, now) : null,
-                    static () => null
-                );
-
-                // Other clients wait for a coalesced request, so its sender repeats each costly pipeline alone.
-                bool isCoalesced = request.ExpectedCost == TimeSpan.Zero;
-                if (evaluation is null || evaluation.Results[0].Results.Length > 0 || isCoalesced)
-                {
-                    return evaluation;
-                }
+                return await EvaluateOnAsync(_slow);
             }
 
-            return null;
+            // Other clients wait for a coalesced request, so its sender repeats each costly pipeline alone.
+            Evaluation? evaluation = await EvaluateOnAsync(_quick);
+            bool isCoalesced = request.ExpectedCost == TimeSpan.Zero;
+            bool isTooCostly = evaluation?.Results is [{ Results: [] }];
+            return isTooCostly && !isCoalesced ? await EvaluateOnAsync(_slow) : evaluation;
         }
         finally
         {
             _largeRequestBytes -= largeBytes;
         }
+
+        Task<Evaluation?> EvaluateOnAsync(Level level) =>
+            level.Queue.RunAsync(() => EvaluateAsync(level, request, now), static () => null);
     }
 
     private async Task<Evaluation?> EvaluateAsync(Level level, CommandRequest request, DateTimeOffset? now)
@@ -183,6 +174,6 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         public ICommandThread? Thread { get; } = context.Settings.NewQueryThread?.Invoke();
 
         public ConcurrencyLimiter Queue { get; } =
-            new(maxConcurrent, MaxWaiting, 2 * context.Settings.ReplyTimeout, context.Time);
+            new(maxConcurrent, MaxWaiting, context.Settings.ReplyTimeout, context.Time);
     }
 }

@@ -34,7 +34,8 @@ internal sealed class PrimaryRole
         _onApplied = onApplied;
         View = view;
         Log = new LogTail(context.State);
-        Writes = new WriteLoop(context, this, roleManager.ReadLease, OnApplied, roleManager.OnPublished);
+        Writes = new WriteLoop(context, this, roleManager.ReadLease, OnApplied);
+        Broker = new PubSubBroker(context, roleManager.Backlog, this);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
         Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);
@@ -78,6 +79,8 @@ internal sealed class PrimaryRole
     public InvalidationSource Invalidations { get; }
 
     public WatchHandler Watchers { get; }
+
+    public PubSubBroker Broker { get; }
 
     /// <summary>The view in which this node is the primary.</summary>
     public MasterView View { get; private set; }
@@ -183,6 +186,7 @@ internal sealed class PrimaryRole
         _isHandingOver = false;
         Invalidations.Enter();
         OtherMaster.Enter(view);
+        Broker.Wake();
         Writes.Wake();
     }
 
@@ -192,6 +196,7 @@ internal sealed class PrimaryRole
         if (!HasEnded)
         {
             IsReady = true;
+            Broker.Start();
             _roleManager.OnPrimaryReady();
             _readyOrEnded.NotifyAll();
         }
@@ -314,6 +319,7 @@ internal sealed class PrimaryRole
         _readyOrEnded.NotifyAll();
         Writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
+        Broker.Wake();
         OtherMaster.End();
     }
 
@@ -350,6 +356,7 @@ internal sealed class PrimaryRole
         Tasks.OnApplied(batch);
         _roleManager.OnApplied(batch);
         _onApplied(batch);
+        Broker.OnApplied(batch);
         Watchers.Wake();
         OtherMaster.Wake();
     }

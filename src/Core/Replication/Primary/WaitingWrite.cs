@@ -58,7 +58,7 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     {
         foreach (ref PipelineResult pipeline in Evaluation!.Pipelines.AsSpan())
         {
-            pipeline = pipeline with { HasPendingMessages = false };
+            pipeline = pipeline with { PublishedAt = null };
         }
     }
 

@@ -18,14 +18,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="primary">The primary role, which says whether the loop may order and acknowledge writes.</param>
 /// <param name="readLease">The node's read lease.</param>
 /// <param name="onApplied">Called with each applied batch, before the batch's writes are acknowledged.</param>
-/// <param name="onPublished">See <see cref="RoleManager.OnPublished"/>.</param>
-internal sealed class WriteLoop(
-    NodeContext context,
-    PrimaryRole primary,
-    ReadLease readLease,
-    Action<Batch> onApplied,
-    Func<Message[], bool> onPublished
-)
+internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLease readLease, Action<Batch> onApplied)
 {
     // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
     // Short-lived records have a separate limit, NodeSettings.ShortIdempotencyMaxBytes.
@@ -111,8 +104,7 @@ internal sealed class WriteLoop(
             );
             var shortIdempotency = new IdempotencyUsage(
                 IsFull: state.ShortIdempotencySize >= maxShortBytes,
-                state.ShortIdempotency.ExpiredThrough,
-                IsHalfFull: state.ShortIdempotencySize >= maxShortBytes / 2
+                state.ShortIdempotency.ExpiredThrough
             );
 
             return new StoreUsage(IsQuotaReached: state.LiveBytes >= quota, idempotency, shortIdempotency);
@@ -275,9 +267,9 @@ internal sealed class WriteLoop(
     private async Task WriteLargeAsync(WaitingWrite write)
     {
         Refuse([.. _queue.TakeAll()], WriteOutcome.Busy, RefusalText.LargeWriteRuns);
-        long beganAt = context.Timestamp;
+        Large.Begin();
         await WriteBatchAsync([write]);
-        Large.Release(beganAt);
+        Large.Release();
     }
 
     // Deletes the B+tree pages of deleted collections, and evicts keys. Neither waits in the queue, where fast writers
@@ -403,12 +395,7 @@ internal sealed class WriteLoop(
         PeakBytes = Math.Max(PeakBytes, context.State.LiveBytes);
         ExpiredKeys += keys.ExpiredKeys.Count;
         context.Instruments.EntriesExpired(keys.ExpiredKeys.Count);
-        if (keys.Events.Count > 0)
-        {
-            onPublished([.. keys.Events]);
-        }
-
-        if (keys.Messages.Count > 0 && !onPublished([.. keys.Messages]))
+        if (keys.Messages.Count > 0 && !primary.Broker.MayHaveSessions)
         {
             writes.ForEach(static write => write.ClearPendingMessages());
         }
@@ -444,6 +431,7 @@ internal sealed class WriteLoop(
         {
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             IsQuotaReached = usage.IsQuotaReached,
+            IsBacklogFull = primary.Broker.IsFull(),
             EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };

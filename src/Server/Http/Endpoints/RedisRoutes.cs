@@ -16,9 +16,6 @@ internal sealed class RedisRoutes(IDiststore diststore)
 {
     private const int DefaultLimit = 100;
 
-    // Without an expected cost, a query gets only a few milliseconds.
-    private static readonly TimeSpan ExpectedCost = TimeSpan.FromMilliseconds(1);
-
     public async Task ShowElementsAsync(HttpContext context, RequestTarget target)
     {
         string?[] parameters = [null, null];
@@ -39,7 +36,9 @@ internal sealed class RedisRoutes(IDiststore diststore)
         }
 
         Command[] pipeline = [new ReadElements(key, offset, limit)];
-        QueryResult answer = await diststore.QueryAsync(new CommandRequest([pipeline], ExpectedCost: ExpectedCost));
+        QueryResult answer = await diststore.QueryAsync(
+            new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone)
+        );
         if (answer.Pipelines is not [{ Results: [var result] }])
         {
             await UnavailableAsync(context, answer.Detail);

@@ -4,76 +4,149 @@ using Diststore.Redis.Resp;
 
 namespace Diststore.Server.Redis.Cluster;
 
+/// <summary>The connection of a <see cref="ClientPipelines"/>. Thread-safe.</summary>
+internal interface IPipelineClient
+{
+    ClientGroup Group { get; }
+
+    /// <summary>Returns whether the client has closed the connection.</summary>
+    bool HasLeft();
+
+    /// <summary>Records that the client has seen a failure.</summary>
+    void OnFailure();
+}
+
 /// <summary>
-/// Sends the pipelines of one client, and remembers their cost and any write in doubt. Not thread-safe.
+/// Sends the pipelines of one connection, and keeps its writes in their order. A write that may still take effect is
+/// fenced before the connection's next write, or, after a close, before the next write of its group. Not thread-safe,
+/// except for <see cref="OnClosed"/>.
 /// </summary>
-/// <param name="sender">Sends the pipelines of all clients.</param>
-/// <param name="clientGone">Cancelled when the client has gone.</param>
-internal sealed class ClientPipelines(PipelineSender sender, CancellationToken clientGone)
+internal sealed class ClientPipelines(
+    ClusterCalls cluster,
+    WriteSender writes,
+    QuerySender queries,
+    IPipelineClient client
+) : IWaitingClient
 {
     // After a command that took longer at the primary, the client's next pipeline waits there behind the faster
     // clients.
     private static readonly TimeSpan SlowCommandTime = TimeSpan.FromMilliseconds(5);
 
-    private IdempotencyToken? _inDoubt; // of an earlier write, which is fenced before the next one
+    private volatile Task<PipelineOutcome>? _lastWrite; // null if it is over, and cannot take effect later
+    private long _lastWriteBegan; // a timestamp; volatile
     private TimeSpan _writeCost;
-    private TimeSpan _queryCost;
+    private bool _isAbandoned; // interlocked
 
-    /// <summary>True if an earlier write may still take effect.</summary>
-    public bool IsInDoubt => _inDoubt is not null;
+    /// <summary>The blocking command under way, or null. Its attempt ends with its timeout.</summary>
+    public Waiter? Blocked { get; set; }
+
+    /// <summary>True if the client has left a delayed command. Its further commands must not run.</summary>
+    public bool IsAbandoned => Volatile.Read(ref _isAbandoned);
+
+    /// <summary>Begins the wait of a command.</summary>
+    public CommandWait BeginWait(Command command) =>
+        command.IsQuery ? cluster.BeginRead(this) : writes.BeginWrite(this);
 
     /// <summary>Sends a pipeline. If its first command is a query, all must be.</summary>
-    public async ValueTask<PipelineOutcome> SendAsync(Command[] pipeline)
+    /// <param name="pipeline">The commands.</param>
+    /// <param name="wait">The wait of the first command; null to begin one.</param>
+    /// <param name="isLarge">True for a large command.</param>
+    public async ValueTask<PipelineOutcome> SendAsync(
+        Command[] pipeline,
+        CommandWait? wait = null,
+        bool isLarge = false
+    )
     {
-        PipelineOutcome outcome;
+        wait ??= BeginWait(pipeline[0]);
         if (pipeline[0].IsQuery)
         {
-            outcome = await sender.QueryAsync(pipeline, _queryCost);
-
-            // A query that has failed was probably slow. But if it already had the highest expected cost, the cost is
-            // reset. Otherwise a client with quick queries could count as slow forever.
-            TimeSpan costOfFailure =
-                _queryCost == CommandLimits.Normal.Time ? TimeSpan.Zero : CommandLimits.Normal.Time;
-            _queryCost = CostOf(outcome) ?? costOfFailure;
+            return await (isLarge ? queries.SendLargeAsync(pipeline[0], wait) : queries.SendAsync(pipeline, wait));
         }
-        else
+
+        // Otherwise an earlier write of this client could overwrite this one.
+        bool isInOrder =
+            await wait.UntilAsync(SettleAsync(_lastWrite)) && await wait.UntilAsync(client.Group.AbandonedWrites);
+        if (!isInOrder)
         {
-            outcome = await sender.WriteAsync(pipeline, _inDoubt, _writeCost, clientGone);
-            _inDoubt = outcome.InDoubt;
-            _writeCost = CostOf(outcome) ?? _writeCost;
+            return PipelineOutcome.NotDone(wait);
         }
 
+        Volatile.Write(ref _lastWriteBegan, wait.Began);
+        Task<PipelineOutcome> writing = writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge);
+        _lastWrite = writing;
+        PipelineOutcome outcome = await writing;
+        _lastWrite = outcome.Fencing is null ? null : writing;
+
+        // The cost of a large command is not remembered, because the primary pauses instead.
+        _writeCost = outcome.Result is { } result && !isLarge ? CostOf(result) : _writeCost;
         return outcome;
     }
 
-    /// <summary>Sends a large command. Its cost is not remembered, because the primary pauses instead.</summary>
-    public async Task<PipelineOutcome> SendLargeAsync(Command command)
-    {
-        PipelineOutcome outcome = await sender.SendLargeAsync(command, _inDoubt);
-        _inDoubt = command.IsQuery ? _inDoubt : outcome.InDoubt;
-
-        return outcome;
-    }
-
-    /// <summary>
-    /// Sends one command, and returns a result that has its reply. Otherwise throws <see cref="CommandException"/>.
-    /// </summary>
+    /// <summary>Sends one command, and returns its result. Throws <see cref="CommandException"/> for an error.</summary>
     public async Task<PipelineResult> SendAloneAsync(Command command)
     {
         PipelineOutcome outcome = await SendAsync([command]);
-        if (outcome.Result?.Results[0].Reply is null)
-        {
-            throw (outcome.Failure ?? Failure.Unknown("the reply was lost")).ToException();
-        }
-
-        CommandContext.RequireNoError(Errors.TextOf(outcome.Result.Results[0]));
-        return outcome.Result;
+        PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
+        CommandContext.RequireNoError(Errors.TextOf(result.Results[0]));
+        return result;
     }
 
-    // Returns the time of the pipeline's slow commands; null if it has no result.
-    private static TimeSpan? CostOf(PipelineOutcome outcome) =>
-        outcome
-            .Result?.Results.Select(static result => result.Time)
+    /// <summary>Called as soon as the connection has closed, because its client may write elsewhere at once.</summary>
+    public void OnClosed()
+    {
+        if (_lastWrite is not { } write)
+        {
+            return;
+        }
+
+        bool isDelayed = cluster.Time.GetElapsedTime(Volatile.Read(ref _lastWriteBegan)) >= WaitTimes.Delayed;
+        bool mayLandLate = write.IsCompleted ? !SettleAsync(write).IsCompleted : isDelayed;
+        if (mayLandLate)
+        {
+            Abandon();
+        }
+    }
+
+    public bool OnWaiting(bool isDelayed)
+    {
+        client.Group.OnWaiting(cluster.Time);
+        if (isDelayed && client.HasLeft())
+        {
+            Abandon();
+        }
+
+        return IsAbandoned || (isDelayed && Blocked?.HasEnded == true);
+    }
+
+    // Completes when a write has taken effect, or never will.
+    private static async Task SettleAsync(Task<PipelineOutcome>? write)
+    {
+        if (write is not null && (await write).Fencing is { } fencing)
+        {
+            await fencing;
+        }
+    }
+
+    // Returns the time of the pipeline's slow commands.
+    private static TimeSpan CostOf(PipelineResult pipeline) =>
+        pipeline
+            .Results.Select(static result => result.Time)
             .Where(static time => time > SlowCommandTime)
             .Aggregate(TimeSpan.Zero, static (sum, time) => sum + time);
+
+    private void Abandon()
+    {
+        if (Interlocked.Exchange(ref _isAbandoned, value: true))
+        {
+            return;
+        }
+
+        client.Group.AddAbandonedWrite(SettleAsync(_lastWrite));
+
+        // Workers often leave a blocking command, and lose nothing by that.
+        if (Blocked is null)
+        {
+            client.OnFailure();
+        }
+    }
 }

@@ -1,4 +1,4 @@
-using Diststore.Core.Concurrency;
+using System.Runtime.CompilerServices;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -7,47 +7,64 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
-/// Calls the cluster for all sessions of a process. Only a large command takes longer than <see cref="MaxWait"/>.
+/// The cluster, as all sessions of a process see it. Repeats their reads while a <see cref="CommandWait"/> lasts.
 /// Thread-safe.
 /// </summary>
-/// <param name="store">The node or the gateway.</param>
-/// <param name="time">The clock.</param>
-/// <param name="logger">The log.</param>
-/// <param name="stopping">Cancelled when the host stops. Ends the work in the background.</param>
-internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger logger, CancellationToken stopping)
+internal sealed class ClusterCalls
 {
-    /// <summary>
-    /// The longest wait for a reply. It must stay well below 5 s. Client libraries repeat a command after about 5 s
-    /// without a reply, so the command could be executed twice.
-    /// </summary>
-    public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
-
-    /// <summary>
-    /// The longest wait of a command whose client has closed the connection. The wait is not zero, because some clients
-    /// send commands and close at once, or close only their sending side.
-    /// </summary>
-    public static readonly TimeSpan MaxWaitWithoutClient = TimeSpan.FromMilliseconds(500);
-
-    /// <summary>The pause before an attempt is repeated.</summary>
-    public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
-
     /// <summary>The reason in the error of a command whose time is up.</summary>
     public const string NoAnswer = "no primary answered in time";
 
-    private static readonly ReadResult TimedOutRead = new(ReadOutcome.Unavailable, Entry: null, Node: "", NoAnswer);
+    private static readonly ReadResult UnansweredRead = new(ReadOutcome.Unavailable, Entry: null, Node: "");
+    private static readonly MultiGetResult UnansweredReads = MultiGetResult.Failed(UnansweredRead);
+    private static readonly ListResult UnansweredListing = ListResult.Unavailable(node: "", detail: null);
+    private static readonly MessageReply UnansweredMessage = new(MessageOutcome.Unavailable);
 
-    public CancellationToken Stopping => stopping;
+    private volatile StrongBox<long>? _stoppingSince; // a timestamp
 
-    public IDiststore Store => store;
+    /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
+    /// <param name="times">The times for which commands wait.</param>
+    /// <param name="time">The clock.</param>
+    /// <param name="logger">The log.</param>
+    /// <param name="stopping">See <see cref="Stopping"/>.</param>
+    public ClusterCalls(
+        IDiststore store,
+        WaitTimes times,
+        TimeProvider time,
+        ILogger logger,
+        CancellationToken stopping
+    )
+    {
+        Store = store;
+        Times = times;
+        Time = time;
+        Logger = logger;
+        Stopping = stopping;
+        Reads = new OutageMonitor(this, ProbeAsync);
+        stopping.Register(() => _stoppingSince = new(time.GetTimestamp()));
+    }
 
-    public TimeProvider Time => time;
+    public IDiststore Store { get; }
 
-    public ILogger Logger => logger;
+    public IMessageBus Bus => (IMessageBus)Store;
 
-    /// <summary>
-    /// The last time at which this process lost the primary, or the broker session of its subscribers.
-    /// </summary>
-    public LastOccurrence LastFailure { get; } = new();
+    public WaitTimes Times { get; }
+
+    public TimeProvider Time { get; }
+
+    public ILogger Logger { get; }
+
+    /// <summary>Cancelled when the process begins to close its connections.</summary>
+    public CancellationToken Stopping { get; }
+
+    /// <summary>True if the last commands of a process that stops have had their time.</summary>
+    public bool HasStopped => _stoppingSince is { } since && Time.GetElapsedTime(since.Value) >= WaitTimes.Drain;
+
+    /// <summary>The monitor of the reads. Writes have their own, because a primary can refuse only those.</summary>
+    public OutageMonitor Reads { get; }
+
+    /// <summary>True if the health checks of clients must fail, so that they go to another process.</summary>
+    public bool HasLostPrimary => Store.IsIsolated || Store.TimeWithoutPrimary >= Times.FailoverTimeout;
 
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop)
@@ -62,71 +79,111 @@ internal sealed class ClusterCalls(IDiststore store, TimeProvider time, ILogger 
         );
     }
 
+    /// <summary>Begins the wait of a read.</summary>
+    public CommandWait BeginRead(IWaitingClient? client) => new(Reads, client, Time.GetTimestamp());
+
     /// <summary>Reads a key, from the local cache if possible.</summary>
-    public ValueTask<ReadResult> GetAsync(string key)
+    public ValueTask<ReadResult> GetAsync(string key, IWaitingClient client)
     {
-        ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong: false));
-        return read.IsCompletedSuccessfully ? read : WithinMaxWaitAsync(read, TimedOutRead);
+        ValueTask<ReadResult> first = Store.GetAsync(key);
+        if (!first.IsCompletedSuccessfully)
+        {
+            return GetAsync(key, first, BeginRead(client));
+        }
+
+        ReadResult read = first.Result;
+        return MultiGetResult.IsKnown(read) ? new(read) : GetAsync(key, new(read), BeginRead(client));
     }
 
     /// <summary>
     /// Reads as many of the keys as fit into one result, at least one. A strong read takes all entries from the same
     /// state of the store.
     /// </summary>
-    public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) =>
-        WithinMaxWaitAsync(
-            store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
-            new MultiGetResult(TimedOutRead, Entries: [], Next: null)
-        );
-
-    /// <summary>Lists a page of keys. It waits like <see cref="WithinMaxWaitAsync"/>.</summary>
-    public ValueTask<ListResult> ListAsync(ListQuery query, TimeSpan? maxWait = null)
+    public async ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong, IWaitingClient client)
     {
-        ListResult timedOut = ListResult.Unavailable(node: "", NoAnswer);
-        return WithinMaxWaitAsync(store.ListAsync(query), timedOut, maxWait: maxWait);
+        // A strong read never uses the local cache. NoStore also keeps the read from filling it.
+        var request = new MultiGetRequest(keys, new ReadOptions(IsStrong: isStrong, NoStore: isStrong));
+        CommandWait wait = BeginRead(client);
+
+        // Local caches can answer during an outage.
+        bool mayAttempt = !isStrong || await wait.BeginAttemptAsync();
+        while (mayAttempt)
+        {
+            MultiGetResult result = await wait.ResultOfAsync(Store.ReadManyAsync(request), UnansweredReads);
+            if (MultiGetResult.IsKnown(result.Read))
+            {
+                return result;
+            }
+
+            wait.OnFailed(result.Read.Detail);
+            mayAttempt = await wait.BeginAttemptAsync();
+        }
+
+        return MultiGetResult.Failed(UnansweredRead with { Detail = wait.Reason });
     }
 
-    /// <summary>Publishes or fetches messages. It waits like <see cref="WithinMaxWaitAsync"/>.</summary>
-    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request, long? began = null) =>
-        WithinMaxWaitAsync(
-            ((IMessageBus)store).CallBrokerAsync(request),
-            new MessageReply(MessageOutcome.Unknown),
-            began
-        );
+    /// <summary>Lists a page of keys.</summary>
+    public async ValueTask<ListResult> ListAsync(ListQuery query, IWaitingClient client)
+    {
+        CommandWait wait = BeginRead(client);
+        while (await wait.BeginAttemptAsync())
+        {
+            ListResult page = await wait.ResultOfAsync(Store.ListAsync(query), UnansweredListing);
+            if (page.IsAvailable)
+            {
+                return page;
+            }
+
+            wait.OnFailed(page.Detail);
+        }
+
+        return UnansweredListing with
+        {
+            Detail = wait.Reason,
+        };
+    }
 
     /// <summary>
-    /// Returns the result of a call, or <paramref name="onTimeout"/> if <see cref="MaxWait"/> has passed since the
-    /// timestamp <paramref name="began"/>, or else since now. A caller can choose another <paramref name="maxWait"/>.
+    /// Waits until the subscribers have the messages of a batch. Returns the receivers of each message, or null.
     /// </summary>
-    public async ValueTask<T> WithinMaxWaitAsync<T>(
-        ValueTask<T> call,
-        T onTimeout,
-        long? began = null,
-        TimeSpan? maxWait = null
-    )
+    public async Task<int[]?> DrainAsync(LogPosition publishedAt)
     {
-        if (call.IsCompleted)
+        var drain = new MessageRequest(MessageRequestKind.Drain, Position: publishedAt);
+        CommandWait wait = BeginRead(client: null);
+        while (await wait.BeginAttemptAsync())
         {
-            return await call;
+            MessageReply reply = await wait.ResultOfAsync(Bus.CallBrokerAsync(drain), UnansweredMessage);
+            if (reply.Outcome == MessageOutcome.Done)
+            {
+                return reply.Receivers;
+            }
+
+            wait.OnFailed(reason: null);
         }
 
-        Task<T> result = call.AsTask();
-        await result.WaitAsync(TimeLeft(began ?? time.GetTimestamp(), maxWait ?? MaxWait), time).IgnoreFailure();
-        if (!result.IsCompleted)
+        return null;
+    }
+
+    private async ValueTask<ReadResult> GetAsync(string key, ValueTask<ReadResult> first, CommandWait wait)
+    {
+        ReadResult read = await wait.ResultOfAsync(first, UnansweredRead);
+        while (!MultiGetResult.IsKnown(read))
         {
-            return onTimeout;
+            wait.OnFailed(read.Detail);
+            if (!await wait.BeginAttemptAsync())
+            {
+                return read with { Detail = wait.Reason };
+            }
+
+            read = await wait.ResultOfAsync(Store.GetAsync(key), UnansweredRead);
         }
 
-        return await result;
+        return read;
     }
 
-    /// <summary>Returns the part of <paramref name="limit"/> that is left since a timestamp; at least zero.</summary>
-    public TimeSpan TimeLeft(long began, TimeSpan limit)
+    private async Task<ProbeFailure?> ProbeAsync()
     {
-        TimeSpan timeLeft = limit - time.GetElapsedTime(began);
-        return timeLeft > TimeSpan.Zero ? timeLeft : TimeSpan.Zero;
+        QueryResult result = await Store.QueryAsync(new CommandRequest(Pipelines: []));
+        return result.Pipelines is null ? new ProbeFailure(result.Detail) : null;
     }
-
-    // A strong read never uses the local cache. NoStore also keeps the read from filling it.
-    private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 }

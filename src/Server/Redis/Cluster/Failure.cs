@@ -1,4 +1,3 @@
-using Diststore.Core.Model.Health;
 using Diststore.Redis.Resp;
 
 namespace Diststore.Server.Redis.Cluster;
@@ -14,12 +13,6 @@ internal sealed record Failure(string Text)
 
     public static Failure EarlierFailed { get; } =
         NothingDone("the cluster has failed an earlier command of this connection; try again");
-
-    /// <summary>The primary refuses writes until a large command has ended.</summary>
-    public static Failure LargeWriteRuns { get; } = NothingDone(RefusalText.LargeWriteRuns);
-
-    /// <summary>The primary takes no large command at present.</summary>
-    public static Failure LargeMustWait { get; } = NothingDone(RefusalText.LargeMustWait);
 
     public string Code { get; } = Text.Split(' ', 2)[0];
 

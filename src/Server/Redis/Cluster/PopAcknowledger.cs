@@ -13,10 +13,8 @@ internal sealed class PopAcknowledger
 {
     private const int MaxPerPipeline = 400; // so that the pipeline fits into a coalesced request
 
-    private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(25);
-
     private readonly ClusterCalls _cluster;
-    private readonly PipelineSender _sender;
+    private readonly WriteSender _sender;
     private readonly Guid _processId;
     private readonly SingleFlight<bool> _sendingAcks;
     private readonly SingleFlight<bool> _sendingExtensions;
@@ -27,14 +25,33 @@ internal sealed class PopAcknowledger
     // An extension rewrites the elements, so it must not delay the acks of other clients. A pop has at most one here.
     private readonly ConcurrentQueue<Command> _extensions = new();
     private long _lastAttempt; // interlocked
+    private int _undecided; // pops; interlocked
+    private volatile bool _isStopping;
 
-    public PopAcknowledger(ClusterCalls cluster, PipelineSender sender, Guid processId)
+    public PopAcknowledger(ClusterCalls cluster, WriteSender sender, Guid processId)
     {
         _cluster = cluster;
         _sender = sender;
         _processId = processId;
         _sendingAcks = new SingleFlight<bool>(() => SendAsync(_acks));
         _sendingExtensions = new SingleFlight<bool>(() => SendAsync(_extensions));
+    }
+
+    /// <summary>True if the process stops, so that no further pop may begin.</summary>
+    public bool IsStopping => _isStopping;
+
+    /// <summary>
+    /// Waits until the pops so far are decided, but not for much longer than their hold. Call it before the process
+    /// closes its connections. Otherwise each restart would hand out jobs twice.
+    /// </summary>
+    public async Task StopAsync()
+    {
+        _isStopping = true;
+        long began = _cluster.Time.GetTimestamp();
+        while (Volatile.Read(ref _undecided) > 0 && _cluster.Time.GetElapsedTime(began) < WaitTimes.PopHoldWithPause)
+        {
+            await Task.Delay(WaitTimes.PopCheckPeriod, _cluster.Time);
+        }
     }
 
     /// <summary>Returns the id of a new attempt of a blocking command.</summary>
@@ -47,32 +64,29 @@ internal sealed class PopAcknowledger
     /// </summary>
     public async Task AckOrRequeueAsync(string id, Task<bool> isDelivered)
     {
-        await isDelivered.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
+        Interlocked.Increment(ref _undecided);
+        await isDelivered.WaitAsync(WaitTimes.PopExtension, _cluster.Time).IgnoreFailure();
         while (!isDelivered.IsCompleted)
         {
             _extensions.Enqueue(new ExtendAckDeadline(id));
             Task extending = _sendingExtensions.NextAsync();
-            await isDelivered.WaitAsync(UnackedPops.Lifetime / 2, _cluster.Time).IgnoreFailure();
+            await isDelivered.WaitAsync(WaitTimes.PopExtension, _cluster.Time).IgnoreFailure();
             await extending;
         }
 
+        Interlocked.Decrement(ref _undecided);
         _acks.Enqueue(await isDelivered ? new AckPop(id) : UnackedPops.RequeueNow(id));
         await _sendingAcks.NextAsync();
     }
 
-    // A pipeline that fails is not repeated, so the primary requeues its elements. The client's next command has
-    // probably failed too, and some frameworks then drop their job.
+    // A pipeline waits for the cluster like that of a client. If it fails nevertheless, the primary requeues the pops.
     private async Task<bool> SendAsync(ConcurrentQueue<Command> waiting)
     {
-        await Task.Delay(CollectTime, _cluster.Time);
+        await Task.Delay(WaitTimes.PopCheckPeriod, _cluster.Time);
         for (int left = waiting.Count; left > 0; )
         {
-            PipelineOutcome outcome = await _sender.WriteAsync([.. waiting.Take(Math.Min(left, MaxPerPipeline))]);
-            if (outcome.Failure == Failure.LargeWriteRuns)
-            {
-                continue; // the primary requeues nothing meanwhile
-            }
-
+            Command[] pipeline = [.. waiting.Take(Math.Min(left, MaxPerPipeline))];
+            PipelineOutcome outcome = await _sender.SendAsync(pipeline, _sender.BeginWrite(client: null));
             if (outcome.Result is not { } result)
             {
                 waiting.Clear();

@@ -1,56 +1,52 @@
 namespace Diststore.Server.Redis.Cluster;
 
-/// <summary>The first thing that happens on a connection after the reply of a blocking pop.</summary>
-internal enum NextStep
+/// <summary>The event that ends the hold of a blocking pop.</summary>
+internal enum HoldEnd
 {
-    /// <summary>Nothing, until the wait has ended. See <see cref="PopDelivery.HoldTime"/>.</summary>
-    Silence,
-    Command,
+    /// <summary>The time of <see cref="WaitTimes.PopHold"/> has passed.</summary>
+    Time,
+
+    /// <summary>The connection has sent its next blocking command.</summary>
+    NextPop,
     ClosedByClient,
     ClosedByServer,
 }
 
 /// <summary>All that a process knows about the reply of a blocking pop.</summary>
-/// <param name="HasArrived">True if the client's machine has acknowledged the reply.</param>
-/// <param name="Next">The connection's next step.</param>
+/// <param name="HasArrived">True if the reply has reached the client's machine.</param>
+/// <param name="End">The event that has ended the hold.</param>
 /// <param name="WasPaused">
 /// True if this process was paused meanwhile, so that the client's other commands may have timed out.
 /// </param>
 /// <param name="Reply">The time since the reply was sent.</param>
 /// <param name="PreviousReply">The same for the connection's previous pop, or for this one if it is the first.</param>
-/// <param name="Failure">
-/// The time since this process lost the primary or the broker session of its subscribers, or answered LOADING or
-/// UNKNOWN to the client's <see cref="ClientGroup"/>.
-/// </param>
+/// <param name="OwnFailure">The time since the last failure of this connection.</param>
+/// <param name="GroupFailure">The time since the <see cref="ClientGroup.LastFailure"/>.</param>
 internal readonly record struct PopDelivery(
     bool HasArrived,
-    NextStep Next,
+    HoldEnd End,
     bool WasPaused,
     TimeSpan Reply,
     TimeSpan PreviousReply,
-    TimeSpan Failure
+    TimeSpan OwnFailure,
+    TimeSpan GroupFailure
 )
 {
     /// <summary>
-    /// The wait for the client's next command; up to three times if writes are slow. Celery records a task by a write
-    /// on another connection, and drops the task if that fails. Each write has its outcome in this time.
-    /// </summary>
-    public static readonly TimeSpan HoldTime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
-
-    /// <summary>
     /// Returns whether the elements must be requeued: the reply may not have reached the client's machine, or something
-    /// failed before the client took them over. In doubt, a duplicate is better than a loss.
+    /// failed before the client took them over. RQ and Celery record a job by further commands, and drop it if one of
+    /// those fails. In doubt, a duplicate is better than a loss.
     /// </summary>
     public bool MustRequeue() =>
         this switch
         {
             { HasArrived: false } => true,
-            { Next: NextStep.Command } => false,
-            { Next: NextStep.ClosedByServer } => true,
+            { End: HoldEnd.NextPop } => OwnFailure <= Reply,
+            { End: HoldEnd.ClosedByServer } => true,
             { WasPaused: true } => true,
 
             // A busy worker notices a failure only after its previous job. It then closes without reading the reply.
-            { Next: NextStep.ClosedByClient } => Failure < PreviousReply + HoldTime,
-            _ => Failure < Reply + HoldTime,
+            { End: HoldEnd.ClosedByClient } => GroupFailure < PreviousReply + WaitTimes.PopHold,
+            _ => GroupFailure < Reply + WaitTimes.PopHold,
         };
 }

@@ -7,13 +7,13 @@ namespace Diststore.Server.Redis.Cluster;
 
 /// <summary>
 /// Confirms the receipt of large replies to the primary, which then removes them from their idempotency records.
-/// Otherwise pops of large elements would fill the records, and the primary would refuse all writes. Thread-safe.
+/// Otherwise long replies would fill the records, and the primary would refuse all writes. Thread-safe.
 /// </summary>
 internal sealed class ReplyConfirmer
 {
-    private const int MaxUnconfirmedBytes = 1 << 10; // for the replies of one request that its record must keep
-
-    private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(100);
+    // A request is confirmed if its replies have more than this, without the short ones such as OK and numbers.
+    private const int MaxUnconfirmedBytes = 1 << 10;
+    private const int ShortReplyBytes = 24;
 
     // The queue needs no limit, because each key follows a write, and one confirmation takes thousands of keys.
     private readonly ConcurrentQueue<string> _recordKeys = new();
@@ -24,8 +24,8 @@ internal sealed class ReplyConfirmer
     /// <summary>Called with the results of a request. No client may need a further attempt of it.</summary>
     public void OnAnswered(IdempotencyToken token, PipelineResult[] pipelines)
     {
-        int bytes = pipelines.Sum(static pipeline =>
-            pipeline.Results.Sum(static result => result.MustKeep ? result.Reply!.Length : 0)
+        long bytes = pipelines.Sum(static pipeline =>
+            pipeline.Results.Sum(static result => result.Reply!.Length > ShortReplyBytes ? result.Reply.Length : 0L)
         );
         if (bytes > MaxUnconfirmedBytes)
         {
@@ -38,7 +38,7 @@ internal sealed class ReplyConfirmer
     // expire as usual.
     private async Task<WriteResult> SendWaitingAsync(ClusterCalls cluster)
     {
-        await Task.Delay(CollectTime, cluster.Time);
+        await Task.Delay(WaitTimes.CheckPeriod, cluster.Time);
         List<string> keys = [];
         while (keys.Count < Command.MaxKeys && _recordKeys.TryDequeue(out string? key))
         {

@@ -41,6 +41,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         int waiterBytes = command.Keys.Sum(static key => Entry.SizeOfKey(key) + Waiters.KeyBytes);
         CommandContext.Require(session.Client.TryHold(waiterBytes), Failure.NoMemory.Text);
         session.WaitingBytes += waiterBytes;
+        session.Client.OnBlockingCommand();
         await TryUntilEndAsync(command);
         session.WaitingBytes -= waiterBytes;
         if (_popId is not null)
@@ -63,10 +64,18 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         if (!_isConnected || _popId is not null)
         {
             session.IsClosing = true;
+            if (_isConnected)
+            {
+                session.OnFailure();
+            }
+
             return new CommandResult(CommandStatus.Ok, Reply: []);
         }
 
-        CommandContext.RequireNoError(_failure?.Text);
+        // A failover is only a pause, in which the command has found nothing.
+        OutageMonitor outages = command.IsQuery ? Services.Cluster.Reads : Services.Writes.Outages;
+        bool isOnlyPause = _failure is { IsNothingDone: true } && !outages.HasTimedOut;
+        CommandContext.RequireNoError(isOnlyPause ? null : _failure?.Text);
         var timeout = new RespWriter(command.Protocol);
         timeout.NullArray();
         return new CommandResult(CommandStatus.Ok, timeout.Take());
@@ -84,6 +93,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             Timeout.InfiniteTimeSpan
         );
         Task earlierRetry = Services.Waiters.AddAsync(waiter);
+        session.Pipelines.Blocked = waiter;
         try
         {
             await earlierRetry.WaitAsync(MaxWaitForEarlierRetry, Time).IgnoreFailure();
@@ -91,20 +101,22 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             do
             {
                 waiter.BeginAttempt();
-                if (_popId is null || await TryUndoAsync(_popId))
+                bool mayPop = !spec.NeedsAck || !Services.Pops.IsStopping;
+                if (mayPop && (_popId is null || await TryUndoAsync(_popId)))
                 {
-                    command = await AttemptAsync(command, waiter);
+                    command = await AttemptAsync(command);
                 }
             } while (MayTryAgain && await WaitAsync(waiter));
         }
         finally
         {
+            session.Pipelines.Blocked = null;
             Services.Waiters.Remove(waiter, hasFoundNothing: _result is null && _failure is null);
         }
     }
 
     // Returns the command for the next attempt.
-    private async Task<ClientCommand> AttemptAsync(ClientCommand command, Waiter waiter)
+    private async Task<ClientCommand> AttemptAsync(ClientCommand command)
     {
         string id = Services.Pops.NewId(session.Settings.Database);
         PipelineOutcome outcome = await session.Pipelines.SendAsync([command with { AttemptId = id }]);
@@ -115,17 +127,10 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             return command;
         }
 
-        // The idempotency record of a repeated request omits a reply only if the command has taken nothing.
         CommandResult result = outcome.Result.Results[0];
-        if (result.Reply is not { } reply)
-        {
-            waiter.Wake();
-            return command;
-        }
-
         if (result.Status == CommandStatus.WouldBlock)
         {
-            byte[][] arguments = WouldBlockReply.Read(reply);
+            byte[][] arguments = WouldBlockReply.Read(result.Reply!);
             return command with { Arguments = arguments is [] ? command.Arguments : arguments, HasWaited = true };
         }
 
@@ -158,10 +163,13 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
 
         Services.Waiters.Block(waiter);
         Services.Tracker.PollForWaiters();
-        Task wakeUp = _failure is null ? waiter.WakeUp : Task.Delay(ClusterCalls.RetryPause, Time);
-        _isConnected = await session.Client.WaitAsync(wakeUp) && !session.Peer.Gone.IsCancellationRequested;
+        Task wakeUp = _failure is null ? waiter.WakeUp : Task.Delay(WaitTimes.RetryPause, Time);
+        _isConnected =
+            await session.Client.WaitAsync(wakeUp)
+            && !session.Peer.Gone.IsCancellationRequested
+            && !session.Pipelines.IsAbandoned;
         session.ReceivedAt = Time.GetTimestamp();
-        _failure ??= waiter.Failure;
+        _failure = _failure is null or { IsNothingDone: true } ? waiter.Failure ?? _failure : _failure;
         return _isConnected && !waiter.HasEnded;
     }
 }

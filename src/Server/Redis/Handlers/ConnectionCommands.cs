@@ -176,10 +176,10 @@ internal static class ConnectionCommands
             throw new CommandException(Errors.Arity("ping"));
         }
 
-        IDiststore store = session.Services.Cluster.Store;
-        if (store.HasLostPrimary && !session.IsSubscribed && session.Multi is null)
+        ClusterCalls cluster = session.Services.Cluster;
+        if (cluster.HasLostPrimary && !session.IsSubscribed && session.Multi is null)
         {
-            string? reason = store.NotReadyReason;
+            string? reason = cluster.Store.NotReadyReason;
             throw new CommandException(reason is null ? Errors.LostPrimary : $"LOADING {reason}");
         }
 

@@ -18,18 +18,12 @@ namespace Diststore.Server.Redis.Handlers;
 /// <param name="database">The database; null for all.</param>
 internal sealed partial class FlushCommand(Session session, int? database)
 {
-    // Once a flush may have deleted keys, it retries after an error, so that it survives a failover. The flush gives up
-    // after this time without progress.
-    private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
-
     private readonly long _began = session.Services.Cluster.Time.GetTimestamp();
     private bool _mayHaveDeleted;
 
     private ClusterCalls Cluster => session.Services.Cluster;
 
-    private bool IsAbandoned =>
-        session.Peer.Gone.IsCancellationRequested
-        && Cluster.Time.GetElapsedTime(_began) >= ClusterCalls.MaxWaitWithoutClient;
+    private bool IsAbandoned => Cluster.Time.GetElapsedTime(_began) >= WaitTimes.Delayed && session.HasLeft();
 
     /// <summary>Writes the reply, or throws <see cref="CommandException"/>.</summary>
     public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)
@@ -84,7 +78,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
         database != 0 || Databases.FromStored(database: 0, storedKey) is not null;
 
     // The unacked pops go first. Otherwise one could recreate a key that the listing misses. An earlier write with an
-    // unknown outcome could do that too, but PipelineSender fences it before these pipelines.
+    // unknown outcome could do that too, but ClientPipelines fences it before these pipelines.
     private async Task DeletePopsAsync()
     {
         string idPrefix = database is { } number ? UnackedPops.IdPrefixOf(number) : "";
@@ -117,56 +111,35 @@ internal sealed partial class FlushCommand(Session session, int? database)
             IsStrong: true,
             Snapshot: RandomIds.Create(session.Services.Random)
         );
-        long lastProgressAt = Cluster.Time.GetTimestamp();
         while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
         {
-            ListResult page = await Cluster.ListAsync(query);
-            Failure? error = page.IsAvailable ? await DeletePageAsync(page) : Failure.NothingDone(page.Detail);
-            if (error is null && page.Next is null)
+            ListResult page = await Cluster.ListAsync(query, session.Pipelines);
+            CommandContext.RequireNoError(page.IsAvailable ? null : Failure.NothingDone(page.Detail).Text);
+            await DeletePageAsync(page);
+            if (page.Next is null)
             {
                 return;
             }
 
-            if (error is null)
-            {
-                query = query with { After = Databases.SkipOtherDatabases(database, page.Next) };
-                lastProgressAt = Cluster.Time.GetTimestamp();
-                await session.Services.YieldAsync();
-            }
-            else if (_mayHaveDeleted && Cluster.Time.GetElapsedTime(lastProgressAt) < MaxStall)
-            {
-                await Task.Delay(ClusterCalls.RetryPause, Cluster.Time);
-            }
-            else
-            {
-                throw error.ToException();
-            }
+            query = query with { After = Databases.SkipOtherDatabases(database, page.Next) };
+            await session.Services.YieldAsync();
         }
 
         throw Failure.NothingDone(IsAbandoned ? "the client has gone" : "this process stops").ToException();
     }
 
-    private async Task<Failure?> DeletePageAsync(ListResult page)
+    private async Task DeletePageAsync(ListResult page)
     {
         string[] keys = [.. page.Keys.Select(static key => key.Key).Where(Includes)];
-
-        // After an unknown outcome, even an empty page needs a write. Otherwise the earlier delete could still be on
-        // its way, and take effect after the flush has replied.
-        if (keys.Length == 0 && !session.Pipelines.IsInDoubt)
+        if (keys.Length == 0)
         {
-            return null;
+            return;
         }
 
         PipelineOutcome outcome = await session.Pipelines.SendAsync([new DeleteKeys(keys)]);
-        Failure? error = Errors.TextOf(outcome.Result?.Results[0] ?? default) is { } text
-            ? new Failure(text)
-            : outcome.Failure;
-        if (error is null or { IsUnknown: true })
-        {
-            _mayHaveDeleted = true;
-        }
-
-        return error;
+        string? error = outcome.Result is { } result ? Errors.TextOf(result.Results[0]) : outcome.Failure!.Text;
+        _mayHaveDeleted |= error is null || outcome.Failure is { IsUnknown: true };
+        CommandContext.RequireNoError(error);
     }
 
     [LoggerMessage(

@@ -49,6 +49,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
             session.OpenMailbox(),
             NamesIn(arguments),
             kind,
+            session.Services.Cluster.BeginRead(session.Pipelines),
             confirm: (name, count) => Confirm(reply, "subscribe", name, count)
         );
         CommandContext.RequireNoError(failure?.Text);
@@ -75,16 +76,26 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     {
         byte[][] channels = arguments[2..];
         Check(session, channels, MaxCountedChannels);
-        PublishOutcome outcome = await session.Services.Publisher.CountSubscribersAsync(
-            channels,
-            isSharded: this == Sharded
-        );
-        CommandContext.RequireNoError(outcome.Failure?.Text);
         reply.Array(2 * channels.Length);
-        foreach ((byte[] channel, int count) in channels.Zip(outcome.Receivers!))
+        for (int counted = 0; counted < channels.Length; )
         {
-            reply.Bulk(channel);
-            reply.Integer(count);
+            Command[] probes =
+            [
+                .. channels[counted..].Select(channel => new CountSubscribers(channel, this == Sharded)),
+            ];
+            PipelineOutcome outcome = await session.Services.SubscriberCounts.RunAsync(
+                () => session.Pipelines.SendAsync(probes).AsTask(),
+                static () =>
+                    new PipelineOutcome(Result: null, Failure.NothingDone("too many clients count subscribers"))
+            );
+
+            PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
+            foreach (CommandResult count in result.Results)
+            {
+                reply.Bulk(channels[counted]);
+                reply.Raw(count.Reply);
+                counted++;
+            }
         }
     }
 

@@ -37,7 +37,11 @@ internal static class SentinelCommands
         if (!announcer.Locate().HasView)
         {
             // Any read starts an election.
-            await session.Services.Cluster.GetManyAsync([PrimaryAnnouncer.DefaultName], isStrong: true);
+            await session.Services.Cluster.GetManyAsync(
+                [PrimaryAnnouncer.DefaultName],
+                isStrong: true,
+                session.Pipelines
+            );
         }
 
         RedisLocations locations = announcer.Locate();
@@ -47,7 +51,7 @@ internal static class SentinelCommands
         Uri address = announcer.MasterOf(locations) ?? new Uri($"redis://{session.Peer.LocalAddress}");
         return new Master(
             name,
-            locations.IsPrimaryLost ? null : address,
+            session.Services.Cluster.HasLostPrimary ? null : address,
             [.. locations.Others.Select(announcer.AddressOf).OfType<Uri>()]
         );
     }

@@ -80,7 +80,7 @@ internal static class ServerCommands
             arguments.Skip(1).All(static argument => Numbers.TryParse(argument, out long number) && number >= 0),
             Errors.NotAnInteger
         );
-        ListResult page = await session.Services.Cluster.ListAsync(ListQuery.OfTotals);
+        ListResult page = await session.Services.Cluster.ListAsync(ListQuery.OfTotals, session.Pipelines);
         KeyTotals totals = page.Totals ?? throw Failure.NothingDone(page.Detail).ToException();
 
         // WAITAOF counts the primary too.

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis;
@@ -110,10 +111,11 @@ internal sealed class ServerInfo(Session session)
     private async Task ReadTotalsAsync()
     {
         // The handlers of a transaction cannot wait.
-        if (!_cluster.Store.HasLostPrimary && session.Multi is null)
+        if (!_cluster.HasLostPrimary && session.Multi is null)
         {
-            ListResult page = await _cluster.ListAsync(ListQuery.OfTotals, maxWait: MaxWait);
-            _totals = page.Totals;
+            Task<ListResult> listing = _cluster.Store.ListAsync(ListQuery.OfTotals).AsTask();
+            await listing.WaitAsync(MaxWait, _cluster.Time).IgnoreFailure();
+            _totals = listing.IsCompleted ? (await listing).Totals : null;
         }
     }
 
@@ -152,7 +154,7 @@ internal sealed class ServerInfo(Session session)
                 .. SizeLines("maxmemory", _totals?.MaxBytes),
                 $"maxmemory_policy:{Policy}",
             ],
-            "Persistence" => [_cluster.Store.HasLostPrimary ? "loading:1" : "loading:0"],
+            "Persistence" => [_cluster.HasLostPrimary ? "loading:1" : "loading:0"],
             "Stats" =>
             [
                 $"total_connections_received:{session.Services.LastSessionId}",

@@ -249,7 +249,7 @@ internal sealed partial class KeyTracker(
             {
                 bool mustBackOff = isStale || reply is null || reply.IsBusy;
                 TimeSpan pause = request.IsForPrimary ? PauseForWaiters(uselessPolls) : PauseAfterChanges;
-                await Task.Delay(mustBackOff ? ClusterCalls.RetryPause : pause, cluster.Time);
+                await Task.Delay(mustBackOff ? WaitTimes.RetryPause : pause, cluster.Time);
             }
         }
 

@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -9,12 +9,11 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.PubSub;
 
 /// <summary>
-/// Delivers messages to the subscribers of this process. While there are
-/// subscribers, the router keeps a broker session at the primary, and gets the messages of all channels through it. If
-/// the broker session is lost, the router disconnects the subscribers. That tells them that they may have missed
-/// messages. Thread-safe.
+/// Delivers messages to the subscribers of this process. While there are subscribers, a <see cref="BrokerSession"/>
+/// fetches the messages of all channels. If it may have missed some, the router disconnects the subscribers.
+/// Thread-safe.
 /// </summary>
-internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages pushes)
+internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages pushes, Random random)
 {
     // With up to this many patterns in the process, no subscriber is disconnected for slow matching.
     private const int MaxHarmlessPatterns = 32;
@@ -22,28 +21,29 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     // The time that matching the messages of one poll against the patterns may take. See LimitMatchingTime.
     private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
-    // The time for which a broker session stays open without subscribers. This time exceeds ClusterCalls.MaxWait, so it
-    // cannot end while the SUBSCRIBE that has opened it still waits.
-    private static readonly TimeSpan UnusedBrokerSessionLifetime = ClusterCalls.MaxWait + TimeSpan.FromSeconds(1);
+    // The time for which a broker session stays open without subscribers, and fetches keyspace events without theirs.
+    private static readonly TimeSpan Linger = TimeSpan.FromSeconds(4);
 
-    private readonly Lock _lock = new(); // guards the next seven fields
+    private readonly Lock _lock = new(); // guards all fields but the last
     private readonly Listeners<Mailbox> _channels = new(maxBytes: 64 << 20);
     private readonly Listeners<Mailbox> _shardChannels = new(maxBytes: 16 << 20);
     private readonly Listeners<Mailbox> _patterns = new(maxBytes: 1 << 20); // low: each message tries every pattern
-    private Task<Guid?>? _brokerSession; // has its id when it is open, or null after a failure; null if there is none
-    private long _lastSubscribeAt; // the timestamp of the last attempt to subscribe
-    private long _eventSwitch; // see MessageRequest.EventSwitch
+    private BrokerSession? _session;
+    private int _subscribing; // the commands that wait for the session
+    private long _lastSubscribeAt; // a timestamp
+    private bool _wantsEvents;
     private long _eventsUsedAt; // the timestamp at which a subscriber of keyspace events was last seen
     private long _matchingSince; // the timestamp from which MaxMatchingTime counts; used only by the poll loop
 
     /// <summary>
     /// Adds channels or patterns. Calls <paramref name="confirm"/> with each name and the client's new number of
-    /// subscriptions. Waits up to <see cref="ClusterCalls.MaxWait"/> for a primary. Returns the error, or null.
+    /// subscriptions. Returns the error, or null.
     /// </summary>
     public async Task<Failure?> SubscribeAsync(
         Mailbox mailbox,
         string[] names,
         SubscriptionKind kind,
+        CommandWait wait,
         Action<string, int> confirm
     )
     {
@@ -56,33 +56,28 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         }
 
         bool wantsEvents = WantsEvents(mailbox, names, kind);
-        long began = cluster.Time.GetTimestamp();
-        while (cluster.Time.GetElapsedTime(began) < ClusterCalls.MaxWait)
+        do
         {
-            Task<Guid?> brokerSession;
+            // A new subscriber must not get the events of earlier writes. For messages, their publishers wait instead.
+            BrokerSession session = BeginSubscribe(wantsEvents);
+            bool isReady = await wait.UntilAsync(wantsEvents ? session.CatchUpAsync() : session.Opened);
             lock (_lock)
             {
+                _subscribing--;
                 _lastSubscribeAt = cluster.Time.GetTimestamp();
-                _brokerSession ??= OpenBrokerSession();
-                brokerSession = _brokerSession;
-            }
 
-            Guid? id = await cluster.WithinMaxWaitAsync(new ValueTask<Guid?>(brokerSession), onTimeout: null, began);
-            bool isOpen = id is not null && (!wantsEvents || await TryStartEventsAsync(id.Value, began));
-            lock (_lock)
-            {
-                // The broker session may have ended during the wait. Subscribers of an ended one would get no messages.
-                if (isOpen && brokerSession == _brokerSession)
+                // The session may have ended during the wait. Subscribers of an ended one would get no messages.
+                if (isReady && session == _session)
                 {
                     mailbox.GetsEvents |= wantsEvents;
                     return Subscribe(mailbox, names, kind, confirm);
                 }
             }
 
-            await Task.Delay(ClusterCalls.RetryPause, cluster.Time);
-        }
+            wait.OnFailed(reason: null);
+        } while (await wait.BeginAttemptAsync());
 
-        return Failure.NothingDone(ClusterCalls.NoAnswer);
+        return Failure.NothingDone(wait.Reason);
     }
 
     /// <summary>
@@ -188,32 +183,36 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 )
             );
 
-    private async Task<bool> TryStartEventsAsync(Guid brokerSession, long began)
-    {
-        MessageRequest start;
-        lock (_lock)
-        {
-            _eventSwitch |= 1;
-            _eventsUsedAt = cluster.Time.GetTimestamp();
-            start = new MessageRequest(MessageRequestKind.StartEvents, brokerSession, EventSwitch: _eventSwitch);
-        }
-
-        return await cluster.CallBrokerAsync(start, began) is { Outcome: MessageOutcome.Done };
-    }
-
-    // Turns keyspace events off if their last subscriber has gone. Returns the switch for the next poll.
-    private long NextEventSwitch()
+    // Returns the session, and opens one if there is none.
+    private BrokerSession BeginSubscribe(bool wantsEvents)
     {
         lock (_lock)
         {
-            bool isOn = long.IsOddInteger(_eventSwitch);
-            if (isOn && cluster.Time.GetElapsedTime(_eventsUsedAt) >= UnusedBrokerSessionLifetime)
+            _subscribing++;
+            _wantsEvents |= wantsEvents;
+            if (_session is null)
             {
-                _eventsUsedAt = cluster.Time.GetTimestamp();
-                _eventSwitch += EventSubscribers().Any() ? 0 : 1;
+                var session = new BrokerSession(cluster, RandomIds.Create(random));
+                _session = session;
+                ClusterCalls.RunInBackground(() => RunSessionAsync(session));
             }
 
-            return _eventSwitch;
+            return _session;
+        }
+    }
+
+    // Returns whether the next poll must fetch keyspace events. The search for their subscribers is costly, so it is rare.
+    private bool WantsEvents()
+    {
+        lock (_lock)
+        {
+            if (_wantsEvents && _subscribing == 0 && cluster.Time.GetElapsedTime(_eventsUsedAt) >= Linger)
+            {
+                _eventsUsedAt = cluster.Time.GetTimestamp();
+                _wantsEvents = EventSubscribers().Any();
+            }
+
+            return _wantsEvents;
         }
     }
 
@@ -247,46 +246,16 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             ? _shardChannels.NamesOf(mailbox).Count
             : _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
 
-    private Task<Guid?> OpenBrokerSession()
+    // Polls for messages until some may have been missed, or the session is no longer used.
+    private async Task RunSessionAsync(BrokerSession session)
     {
-        var opened = new TaskCompletionSource<Guid?>(TaskCreationOptions.RunContinuationsAsynchronously);
-        ClusterCalls.RunInBackground(() => RunBrokerSessionAsync(opened));
-        return opened.Task;
-    }
-
-    // Opens a broker session at the primary, and polls for messages until it is lost or no longer used.
-    private async Task RunBrokerSessionAsync(TaskCompletionSource<Guid?> opened)
-    {
-        string reason = ClusterCalls.NoAnswer;
+        string? reason = null;
         try
         {
-            MessageReply reply = await cluster.CallBrokerAsync(new MessageRequest(MessageRequestKind.Join));
-            var poll = new MessageRequest(MessageRequestKind.Poll, reply.BrokerSession);
-            while (reply.Outcome == MessageOutcome.Done)
+            while (reason is null && !TryEndUnusedSession())
             {
-                opened.TrySetResult(poll.Id);
-                if (reply.Messages is { } messages)
-                {
-                    // The higher Number confirms this reply to the primary. The next poll also reports how many
-                    // receivers each message had.
-                    poll = poll with { Number = poll.Number + 1, Receivers = DeliverAll(messages) };
-                }
-
                 bool isStopping = cluster.Stopping.IsCancellationRequested;
-                // Ends the broker session if the process stops, or if it is unused. The reason names only the stop,
-                // because TryEndBrokerSession logs a reason only if there are subscribers.
-                if (TryEndBrokerSession(opened.Task, onlyIfUnused: !isStopping, reason: "this process stops"))
-                {
-                    await cluster.CallBrokerAsync(poll with { Kind = MessageRequestKind.Leave });
-                    return;
-                }
-
-                reply = await cluster.CallBrokerAsync(poll with { EventSwitch = NextEventSwitch() });
-            }
-
-            if (reply.Outcome == MessageOutcome.Gap)
-            {
-                reason = "the primary has changed, or this process was too slow for it";
+                reason = isStopping ? "this process stops" : await session.PollAsync(WantsEvents, DeliverAll);
             }
         }
         catch (Exception exception)
@@ -294,27 +263,36 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             reason = exception.ToString();
         }
 
-        TryEndBrokerSession(opened.Task, onlyIfUnused: false, reason);
-        opened.TrySetResult(result: null);
+        if (reason is not null)
+        {
+            Disconnect(EndSession(), reason);
+        }
+
+        await session.EndAsync();
     }
 
-    // Ends a broker session and disconnects its subscribers. Returns false if it stays because it is in use.
-    private bool TryEndBrokerSession(Task<Guid?> brokerSession, bool onlyIfUnused, string reason)
+    private bool TryEndUnusedSession()
     {
-        Mailbox[] subscribers;
         lock (_lock)
         {
-            if (onlyIfUnused && IsBrokerSessionInUse())
-            {
-                return false;
-            }
+            bool isUsed =
+                _subscribing > 0
+                || cluster.Time.GetElapsedTime(_lastSubscribeAt) < Linger
+                || NeedBrokerSession(_channels.Names.Concat(_shardChannels.Names).Concat(_patterns.Names));
+            _session = isUsed ? _session : null;
+            return !isUsed;
+        }
+    }
 
-            if (brokerSession != _brokerSession)
-            {
-                return true; // this broker session has already ended, and the subscribers belong to a newer one
-            }
-
-            subscribers = [.. _channels.All.Union(_shardChannels.All).Union(_patterns.All).Where(UsesBrokerSession)];
+    // Returns the subscribers of the session, and ends their subscriptions.
+    private Mailbox[] EndSession()
+    {
+        lock (_lock)
+        {
+            Mailbox[] subscribers =
+            [
+                .. _channels.All.Union(_shardChannels.All).Union(_patterns.All).Where(UsesBrokerSession),
+            ];
             foreach (Mailbox subscriber in subscribers)
             {
                 _channels.RemoveAll(subscriber);
@@ -322,35 +300,23 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 _patterns.RemoveAll(subscriber);
             }
 
-            _brokerSession = null;
+            _session = null;
+            return subscribers;
         }
-
-        Disconnect(subscribers, reason);
-        return true;
     }
 
     private void Disconnect(Mailbox[] subscribers, string reason)
     {
         if (subscribers.Length > 0 && !cluster.Stopping.IsCancellationRequested)
         {
-            // If Celery loses its subscriber, it closes all connections, and never reads the reply of its blocking pop.
-            cluster.LastFailure.Record(cluster.Time);
             LogDisconnected(cluster.Logger, subscribers.Length, reason);
         }
 
         Array.ForEach(subscribers, static subscriber => subscriber.Close());
     }
 
-    // Called under the lock.
-    private bool IsBrokerSessionInUse()
-    {
-        bool hasSubscribers = NeedBrokerSession(_channels.Names.Concat(_shardChannels.Names).Concat(_patterns.Names));
-        return hasSubscribers || cluster.Time.GetElapsedTime(_lastSubscribeAt) < UnusedBrokerSessionLifetime;
-    }
-
     // If matching takes too long, disconnects the subscribers with the most patterns. Otherwise the polls would fall
-    // behind, the primary would end the broker session, and all subscribers would be disconnected. Called under the
-    // lock.
+    // behind, and hold up all publishers and subscribers. Called under the lock.
     private void LimitMatchingTime()
     {
         if (
@@ -370,20 +336,20 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         _matchingSince = cluster.Time.GetTimestamp();
     }
 
-    // Returns the number of receivers of each message. Keyspace events have their own MaxMatchingTime, so a flood of
-    // them disconnects only their subscribers.
+    // Returns the number of receivers of each message that is no keyspace event. Events have their own MaxMatchingTime,
+    // so a flood of them disconnects only their subscribers.
     private int[] DeliverAll(Message[] messages)
     {
-        int[] receivers = new int[messages.Length];
+        List<int> receivers = [];
         string[]? eventPatterns = null;
         TimeSpan eventTime = TimeSpan.Zero;
         bool areEventsLost = false;
         _matchingSince = cluster.Time.GetTimestamp();
-        foreach ((int index, Message message) in messages.Index())
+        foreach (Message message in messages)
         {
-            if (message.Event == KeyEventMask.None)
+            if (!message.IsEvent)
             {
-                receivers[index] = Deliver(message);
+                receivers.Add(Deliver(message));
                 continue;
             }
 
@@ -397,9 +363,10 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
                 message.Payload is null || (eventPatterns.Length > MaxHarmlessPatterns && eventTime > MaxMatchingTime);
             if (!areEventsLost)
             {
-                receivers[index] = KeyEvents
-                    .MessagesOf(message)
-                    .Sum(each => Deliver(each, MayGetEvents, eventPatterns));
+                foreach (Message each in KeyEvents.MessagesOf(message))
+                {
+                    Deliver(each, MayGetEvents, eventPatterns);
+                }
             }
 
             eventTime += cluster.Time.GetElapsedTime(began);
@@ -411,7 +378,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
             DisconnectEventSubscribers();
         }
 
-        return receivers;
+        return [.. receivers];
     }
 
     private void DisconnectEventSubscribers()
@@ -426,7 +393,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     }
 
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
-    // payload comes from CountSubscribersAsync in any process, and only counts the subscribers of the channel.
+    // payload comes from PUBSUB NUMSUB in any process, and only counts the subscribers of the channel.
     // Given patterns replace those of all subscribers, and their time is not limited here.
     private int Deliver(Message message, Func<Mailbox, bool>? isReceiver = null, string[]? patterns = null)
     {
@@ -473,7 +440,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         {
             bool isPayloadCounted = encodedPayload is not null; // only the first push counts the payload's memory
             encodedPayload ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
-            Push push = pushes.Create(encodedPayload, isPayloadCounted, message.Event != KeyEventMask.None, words);
+            Push push = pushes.Create(encodedPayload, isPayloadCounted, message.IsEvent, words);
             foreach (Mailbox mailbox in mailboxes)
             {
                 if (isReceiver?.Invoke(mailbox) != false && mailbox.TryAdd(push))

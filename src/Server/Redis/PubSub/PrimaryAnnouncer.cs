@@ -18,8 +18,6 @@ internal sealed partial class PrimaryAnnouncer(
     /// <summary>The name of the master for clients that ask without a name.</summary>
     public const string DefaultName = "mymaster";
 
-    private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(100);
-
     private bool _isWatching; // interlocked
 
     /// <summary>The address of this process; null if only its clients know it.</summary>
@@ -32,7 +30,8 @@ internal sealed partial class PrimaryAnnouncer(
         if (cluster.Store is IRedisLocator && !Interlocked.Exchange(ref _isWatching, value: true))
         {
             RedisLocations first = Locate();
-            ClusterCalls.RunInBackground(() => WatchAsync(first));
+            bool isLost = cluster.HasLostPrimary;
+            ClusterCalls.RunInBackground(() => WatchAsync(first, isLost));
         }
     }
 
@@ -42,7 +41,7 @@ internal sealed partial class PrimaryAnnouncer(
     public RedisLocations Locate() =>
         cluster.Store is IRedisLocator node
             ? node.Locate()
-            : new RedisLocations(HasView: true, cluster.Store.HasLostPrimary, Primary: null, Others: []);
+            : new RedisLocations(HasView: true, Primary: null, Others: []);
 
     /// <summary>Returns the address of another node; null if it is a loopback address for remote clients.</summary>
     public Uri? AddressOf(string? url)
@@ -54,16 +53,16 @@ internal sealed partial class PrimaryAnnouncer(
 
     public Uri? MasterOf(RedisLocations locations) => AddressOf(locations.Primary) ?? OwnAddress;
 
-    private async Task WatchAsync(RedisLocations before)
+    private async Task WatchAsync(RedisLocations before, bool wasLost)
     {
-        using var timer = new PeriodicTimer(Period, cluster.Time);
+        using var timer = new PeriodicTimer(WaitTimes.CheckPeriod, cluster.Time);
         while (await timer.WaitForNextTickAsync() && !cluster.Stopping.IsCancellationRequested)
         {
             RedisLocations now = Locate();
-            if (now.IsPrimaryLost && !before.IsPrimaryLost)
+            bool isLost = cluster.HasLostPrimary;
+            if (isLost && !wasLost)
             {
                 LogPrimaryLost(cluster.Logger);
-                cluster.LastFailure.Record(cluster.Time);
                 onPrimaryLost();
             }
 
@@ -75,13 +74,14 @@ internal sealed partial class PrimaryAnnouncer(
                 }
 
                 // node-redis does not subscribe to +switch-master, but asks again after these events.
-                if (former != master || now.IsPrimaryLost != before.IsPrimaryLost)
+                if (former != master || isLost != wasLost)
                 {
-                    Send(now.IsPrimaryLost ? "+sdown" : "-sdown", name => $"master {name} {TextOf(master)}");
+                    Send(isLost ? "+sdown" : "-sdown", name => $"master {name} {TextOf(master)}");
                 }
             }
 
             before = now;
+            wasLost = isLost;
         }
     }
 
@@ -100,7 +100,7 @@ internal sealed partial class PrimaryAnnouncer(
     [LoggerMessage(
         1220,
         LogLevel.Warning,
-        "Disconnected the clients of Redis:Port, because this node has reached no primary for 3 s."
+        "Disconnected the clients of Redis:Port, because this node is cut off, or has waited too long for a primary."
     )]
     private static partial void LogPrimaryLost(ILogger logger);
 }

@@ -1,16 +1,14 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.PubSub;
 
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// Keeps the commands of one client in their order, and groups consecutive ones into one read, query, write or publish.
+/// Keeps the commands of one client in their order, and groups consecutive ones into one read, query or write.
 /// Each group waits until the previous one is answered; otherwise it could overtake that one. Not thread-safe.
 /// </summary>
 internal sealed class CommandQueue(Session session)
@@ -24,9 +22,6 @@ internal sealed class CommandQueue(Session session)
     // Limits the KeySpace.Work of reads that this process evaluates at once, besides one scan of their values. It is
     // enough for all elements of an inline collection.
     private const int MaxLocalWork = 4 * KeySpace.CheapWork;
-
-    // Each attempt of a large command can send 64 MiB.
-    private static readonly TimeSpan LargeRetryPause = TimeSpan.FromMilliseconds(250);
 
     private readonly Queue<QueuedCommand> _commands = new();
 
@@ -80,21 +75,14 @@ internal sealed class CommandQueue(Session session)
             return default;
         }
 
-        if (session.HasFailed)
+        if (session.HasFailed || session.Pipelines.IsAbandoned)
         {
             Fail(Collect(static _ => true), Failure.EarlierFailed);
             return default;
         }
 
-        if (IsLocalRead(first))
-        {
-            return ReadAsync(first);
-        }
-
-        return IsPublish(first) ? PublishAsync() : SendAsync(first);
+        return IsLocalRead(first) ? ReadAsync(first) : SendAsync(first);
     }
-
-    private static bool IsPublish(QueuedCommand command) => command.Data!.Flags.HasFlag(CommandFlags.Publish);
 
     private static bool IsGet(QueuedCommand command) => command.Spec!.Name == "get";
 
@@ -108,11 +96,11 @@ internal sealed class CommandQueue(Session session)
             && (!command.IsStrong || flags.HasFlag(CommandFlags.ReadsValues));
     }
 
-    // A write goes to the primary with all commands after it, up to a PUBLISH. A query takes only further queries
-    // along. The primary may evaluate only the first commands; the others stay for the next group.
+    // A write goes to the primary with all commands after it. A query takes only further queries along. The primary may
+    // evaluate only the first commands; the others stay for the next group.
     private async ValueTask SendAsync(QueuedCommand first)
     {
-        if (first.IsOverLimit || Services.Sender.IsLarge(first.Data!))
+        if (first.IsOverLimit || Services.IsLarge(first.Data!))
         {
             await SendLargeAsync(first);
             return;
@@ -120,18 +108,12 @@ internal sealed class CommandQueue(Session session)
 
         List<QueuedCommand> group = first.Data!.IsQuery
             ? Collect(static next => next.Data!.IsQuery)
-            : Collect(static next => !IsPublish(next));
-        PipelineOutcome outcome = await session.Pipelines.SendAsync([.. group.Select(static command => command.Data!)]);
+            : Collect(static _ => true);
+        Command[] pipeline = [.. group.Select(static command => command.Data!)];
+        PipelineOutcome outcome = await session.Pipelines.SendAsync(pipeline, first.Wait);
         if (outcome.Result is not { } result)
         {
-            // BullMQ marks a job as failed if the script that completes it gets an error.
-            bool isPatient =
-                first.WaitsSince is not null || group.Exists(static command => command.Data!.Cost == CostClass.Script);
-            if (!isPatient || !MayWait(first, outcome.Failure!))
-            {
-                Fail(group, outcome.Failure!);
-            }
-
+            Fail(group, outcome.Failure!);
             return;
         }
 
@@ -147,36 +129,22 @@ internal sealed class CommandQueue(Session session)
     private async ValueTask SendLargeAsync(QueuedCommand command)
     {
         command.IsForwarded = true;
-        PipelineOutcome outcome = await session.Pipelines.SendLargeAsync(command.Data!);
+        command.Wait ??= session.Pipelines.BeginWait(command.Data!);
+        PipelineOutcome outcome = await session.Pipelines.SendAsync([command.Data!], command.Wait, isLarge: true);
         if (outcome.Result is { } result)
         {
             OnAnswered(result, command.MayWrite);
             command.Result = result.Results[0];
-            return;
         }
-
-        if (MayWait(command, outcome.Failure!))
+        else if (outcome.Failure is { } failure)
+        {
+            Fail([command], failure);
+        }
+        else
         {
             // The other large command may do this one's work too, so the next attempt is a normal one again.
-            command.IsOverLimit &= outcome.Failure != Failure.LargeWriteRuns;
-            await Task.Delay(LargeRetryPause, Services.Cluster.Time);
-            return;
+            command.IsOverLimit = false;
         }
-
-        Fail([command], outcome.Failure!);
-    }
-
-    // Returns whether a command was refused because of a large command, and has time left for a further attempt.
-    private bool MayWait(QueuedCommand command, Failure failure)
-    {
-        if (failure != Failure.LargeWriteRuns && failure != Failure.LargeMustWait)
-        {
-            return false;
-        }
-
-        command.WaitsSince ??= Services.Cluster.Time.GetTimestamp();
-        return Services.Cluster.Time.GetElapsedTime(command.WaitsSince.Value) < Services.MaxWaitForLarge
-            && !session.Peer.Gone.IsCancellationRequested;
     }
 
     private void OnAnswered(PipelineResult result, bool mayHaveWritten)
@@ -187,23 +155,6 @@ internal sealed class CommandQueue(Session session)
         }
     }
 
-    private async ValueTask PublishAsync()
-    {
-        List<QueuedCommand> group = Collect(IsPublish);
-        Message[] messages = [.. group.Select(static command => Channels.MessageOf(command.Spec!, command.Arguments))];
-        PublishOutcome outcome = await Services.Publisher.PublishAsync(messages, Services.Cluster.Time.GetTimestamp());
-        if (outcome.Receivers is null)
-        {
-            Fail(group, outcome.Failure!);
-            return;
-        }
-
-        foreach ((QueuedCommand command, int receivers) in group.Zip(outcome.Receivers))
-        {
-            command.Result = new CommandResult(CommandStatus.Ok, RespWriter.Encode(reply => reply.Integer(receivers)));
-        }
-    }
-
     // Reads the keys of consecutive commands in one call, so that strong reads see one state. With concurrent calls, a
     // later command could see an older state than an earlier one.
     private async ValueTask ReadAsync(QueuedCommand first)
@@ -211,7 +162,7 @@ internal sealed class CommandQueue(Session session)
         // A single GET through the local cache can use the who-has query.
         if (!first.IsStrong && IsGet(first))
         {
-            ReadResult read = await Services.Cluster.GetAsync(first.Keys[0]);
+            ReadResult read = await Services.Cluster.GetAsync(first.Keys[0], session.Pipelines);
             if (Accept(first, read))
             {
                 FinishGet(first, read.Entry);
@@ -222,7 +173,7 @@ internal sealed class CommandQueue(Session session)
 
         List<QueuedCommand> group = Collect(IsLocalRead, maxKeys: MaxCommandsAtOnce);
         string[] keys = group.Count == 1 ? first.Keys : group.SelectMany(static command => command.Keys).ToArray();
-        MultiGetResult result = await Services.Cluster.GetManyAsync(keys, first.IsStrong);
+        MultiGetResult result = await Services.Cluster.GetManyAsync(keys, first.IsStrong, session.Pipelines);
         if (!Accept(first, result.Read))
         {
             return;

@@ -8,12 +8,17 @@ namespace Diststore.Server.Redis.Sessions;
 /// <param name="Disconnect">Closes the connection soon. Thread-safe.</param>
 /// <param name="Gone">Cancelled when the client has closed the connection.</param>
 /// <param name="Wake">Makes the connection notice a mailbox that another thread has opened. Thread-safe.</param>
+/// <param name="IsSocketClosing">
+/// Asks the socket whether the client has closed. The connection misses that while unread commands lie before it.
+/// Thread-safe.
+/// </param>
 internal sealed record Peer(
     IPEndPoint Address,
     EndPoint LocalAddress,
     Action Disconnect,
     CancellationToken Gone,
-    Action? Wake = null
+    Action? Wake = null,
+    Func<bool>? IsSocketClosing = null
 );
 
 /// <summary>All that a session needs of its connection: access tokens, memory and the socket.</summary>
@@ -50,4 +55,7 @@ internal interface IClient
     /// See <c>PopDeliveryTracker</c>.
     /// </summary>
     Task<bool> ConfirmRepliesAsync();
+
+    /// <summary>Called when a blocking command begins. It shows that the client is done with its earlier pops.</summary>
+    void OnBlockingCommand();
 }

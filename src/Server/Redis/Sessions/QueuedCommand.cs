@@ -31,8 +31,8 @@ internal sealed class QueuedCommand(RespRequest request, CommandSpec? spec)
     /// <summary>True if its last attempt has exceeded a limit, so that the next one is large.</summary>
     public bool IsOverLimit { get; set; }
 
-    /// <summary>The timestamp at which it was first refused because of a large command; null if it never was.</summary>
-    public long? WaitsSince { get; set; }
+    /// <summary>Its wait for the cluster, if it has been sent as a large command.</summary>
+    public CommandWait? Wait { get; set; }
 
     /// <summary>The result, if the command was executed.</summary>
     public CommandResult? Result { get; set; }

@@ -1,7 +1,10 @@
 using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Security.Cryptography;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
@@ -12,15 +15,18 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>The services that all sessions of a process share. Thread-safe.</summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer needs no disposal.")]
 internal sealed class RedisServices
 {
     // If client groups outnumber sessions by more than this, the groups without a connection are forgotten.
     private const int MaxUnusedGroups = 4096;
 
     private readonly Dictionary<(string User, IPAddress Address), ClientGroup> _groups = []; // guarded by itself
+    private readonly CancellationTokenSource _closing = new();
     private int _lastSessionId; // interlocked
 
     /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
+    /// <param name="times">The times for which commands wait.</param>
     /// <param name="time">The clock.</param>
     /// <param name="random">
     /// The random number generator. Must be thread-safe if sessions run on several threads.
@@ -30,6 +36,7 @@ internal sealed class RedisServices
     /// <param name="stopping">Cancelled when the host stops.</param>
     public RedisServices(
         IDiststore store,
+        WaitTimes times,
         TimeProvider time,
         Random random,
         ILogger logger,
@@ -37,29 +44,35 @@ internal sealed class RedisServices
         CancellationToken stopping = default
     )
     {
-        Cluster = new ClusterCalls(store, time, logger, stopping);
-        Sender = new PipelineSender(Cluster, random, maxValueBytes);
-        Guid processId = RandomIds.Create(random);
-        Pops = new PopAcknowledger(Cluster, Sender, processId);
+        Cluster = new ClusterCalls(store, times, time, logger, _closing.Token);
+        Writes = new WriteSender(Cluster, random, maxValueBytes);
+        Queries = new QuerySender(Cluster, maxValueBytes);
+        Pops = new PopAcknowledger(Cluster, Writes, processId: RandomIds.Create(random));
         Waiters = new Waiters(time);
-        MessageRouter = new MessageRouter(Cluster, Pushes);
-        Publisher = new Publisher(Cluster, processId);
+        MessageRouter = new MessageRouter(Cluster, Pushes, random);
+        SubscriberCounts = new ConcurrencyLimiter(limit: 1, maxWaiting: int.MaxValue, times.MaxWait, time);
         Tracker = new KeyTracker(Cluster, Pushes, MessageRouter, Waiters);
         Announcer = new PrimaryAnnouncer(Cluster, MessageRouter, ConnectedGroups, OnPrimaryLost);
         Counters = new RedisCounters(time);
         Random = random;
         MaxValueBytes = maxValueBytes;
+        stopping.Register(() => _ = CloseAfterPopsAsync());
     }
 
     public ClusterCalls Cluster { get; }
 
-    public PipelineSender Sender { get; }
+    public WriteSender Writes { get; }
+
+    public QuerySender Queries { get; }
 
     public PushMessages Pushes { get; } = new();
 
     public MessageRouter MessageRouter { get; }
 
-    public Publisher Publisher { get; }
+    /// <summary>
+    /// Admits one PUBSUB NUMSUB at a time. Each is a write, although its client needs only the right to read.
+    /// </summary>
+    public ConcurrencyLimiter SubscriberCounts { get; }
 
     public KeyTracker Tracker { get; }
 
@@ -78,12 +91,6 @@ internal sealed class RedisServices
 
     /// <summary>True if clients may delete all keys of database 0.</summary>
     public bool AllowsFlush { get; init; }
-
-    /// <summary>
-    /// The time for which a large command or a script waits for other large commands. It outlasts one of them, and the
-    /// pause after it.
-    /// </summary>
-    public TimeSpan MaxWaitForLarge { get; init; }
 
     /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
@@ -111,6 +118,11 @@ internal sealed class RedisServices
 
     public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);
 
+    /// <summary>Returns whether a command has so many keys or bytes that only a large command can carry it.</summary>
+    public bool IsLarge(Command command) =>
+        command.SizeBytes > Math.Max(MaxValueBytes, Command.MaxBytes) + Command.MaxBytes
+        || command.AllKeys.Length > Command.MaxKeys;
+
     /// <summary>Returns the group of a user's connections from an address.</summary>
     public ClientGroup GroupOf(User user, IPAddress address)
     {
@@ -129,6 +141,12 @@ internal sealed class RedisServices
         }
     }
 
+    private async Task CloseAfterPopsAsync()
+    {
+        await Pops.StopAsync();
+        await _closing.CancelAsync();
+    }
+
     private IEnumerable<ClientGroup> ConnectedGroups() => Sessions.Values.Select(static session => session.Group);
 
     // The clients then look for another node. A subscriber stays for the events of Sentinel, unless its broker session
@@ -139,7 +157,7 @@ internal sealed class RedisServices
             Session session in Sessions.Values.Where(static session => !session.UsesLocalCache && !session.IsSubscribed)
         )
         {
-            session.Peer.Disconnect();
+            session.Disconnect();
         }
     }
 }

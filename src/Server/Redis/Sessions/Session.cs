@@ -8,7 +8,7 @@ using Diststore.Server.Redis.PubSub;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>The state of one client. Not thread-safe, but CLIENT LIST reads other sessions without a lock.</summary>
-internal sealed class Session
+internal sealed class Session : IPipelineClient
 {
     private readonly Dictionary<string, LogPosition> _watched = [];
     private int _watchedBytes;
@@ -25,9 +25,10 @@ internal sealed class Session
         Id = services.NextSessionId();
         ConnectedAt = services.Cluster.Time.GetTimestamp();
         ReceivedAt = ConnectedAt;
-        Pipelines = new ClientPipelines(services.Sender, peer.Gone);
+        Pipelines = new ClientPipelines(services.Cluster, services.Writes, services.Queries, this);
         LogIn(client.Authenticate("default", token: null)!);
         RequiresToken = User.Rights == Rights.None;
+        peer.Gone.Register(Pipelines.OnClosed);
     }
 
     public RedisServices Services { get; }
@@ -57,6 +58,9 @@ internal sealed class Session
     public User User { get; private set; }
 
     public ClientGroup Group { get; private set; }
+
+    /// <summary>The last <see cref="ClientGroup.LastFailure"/> of this connection.</summary>
+    public LastOccurrence LastFailure { get; } = new();
 
     public SessionSettings Settings { get; set; } = new();
 
@@ -120,6 +124,22 @@ internal sealed class Session
     /// </summary>
     public int HeldBytes => WaitingBytes + _watchedBytes + (Multi?.SizeBytes ?? 0) + Replies.Length;
 
+    public bool HasLeft() => Peer.Gone.IsCancellationRequested || Peer.IsSocketClosing?.Invoke() == true;
+
+    public void OnFailure()
+    {
+        LastFailure.Record(Services.Cluster.Time);
+        Group.LastFailure.Record(Services.Cluster.Time);
+    }
+
+    /// <summary>Closes the connection soon. Thread-safe.</summary>
+    public void Disconnect()
+    {
+        // This comes first, because Celery closes its other connections as soon as it has lost one.
+        OnFailure();
+        Peer.Disconnect();
+    }
+
     [MemberNotNull(nameof(User), nameof(Group))]
     public void LogIn(User user)
     {
@@ -128,7 +148,7 @@ internal sealed class Session
             // Otherwise a subscriber would keep channels that only its former access token allows.
             if (IsListening)
             {
-                Peer.Disconnect();
+                Disconnect();
             }
 
             StopListening();
@@ -163,7 +183,7 @@ internal sealed class Session
         {
             if (Mailbox is null)
             {
-                Mailbox = new Mailbox(Id, User.Prefix, Group, Peer.Disconnect);
+                Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect);
                 Services.Pushes.Add(Mailbox);
             }
 
@@ -197,7 +217,7 @@ internal sealed class Session
         lock (_mailboxLock)
         {
             StopListening();
-            Mailbox = new Mailbox(Id, User.Prefix, Group, Peer.Disconnect);
+            Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect);
             Services.Monitors.Add(Mailbox);
             IsMonitor = true;
         }

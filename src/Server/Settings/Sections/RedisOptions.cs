@@ -36,6 +36,12 @@ public sealed record RedisOptions
     public bool AllowFlush { get; set; }
 
     /// <summary>
+    /// The time for which commands wait if no primary answers. Afterwards they fail at once, until a primary is back.
+    /// </summary>
+    [Range(typeof(Duration), "00:00:03", "00:00:30")]
+    public Duration FailoverTimeout { get; set; } = new(TimeSpan.FromSeconds(15));
+
+    /// <summary>
     /// The time limit of a large command, which runs alone and holds up all writes. Zero turns large commands off. Use
     /// the same limit on all nodes and gateways.
     /// </summary>

@@ -4,12 +4,11 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>The work of a sender after the primary's answer. The clocks move only if a test moves them.</summary>
-public sealed class PipelineSenderTests : IAsyncLifetime
+public sealed class WriteSenderTests : IAsyncLifetime
 {
     private const int MaxRecordBytes = 100_000;
     private const string Publish = "EVAL return(redis.call('publish','channel','text')) 0";
@@ -20,7 +19,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
     private readonly ConcurrentQueue<Task<MessageReply>> _drains = new();
     private Task<WriteResult>? _nextResult;
     private TestServer _server = null!;
-    private PipelineSender _sender = null!;
+    private FakeWaitingClient _client = null!;
 
     public async Task InitializeAsync()
     {
@@ -47,8 +46,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
                 return reply;
             },
         };
-        var cluster = new ClusterCalls(store, _time, NullLogger.Instance, CancellationToken.None);
-        _sender = new PipelineSender(cluster, Random.Shared, Command.MaxBytes);
+        _client = new FakeWaitingClient(TestServer.ServicesOn(store, _time));
         await SendAsync("SET first 1");
     }
 
@@ -66,7 +64,7 @@ public sealed class PipelineSenderTests : IAsyncLifetime
 
         await Eventually.TrueAsync(() =>
         {
-            _time.FireAll(TimeSpan.FromMilliseconds(100)); // the time for which acks are collected
+            _time.FireAll(WaitTimes.CheckPeriod); // the time for which confirmations are collected
             return _server.Stored.State.ShortIdempotencyBytes < 1000;
         });
 
@@ -79,7 +77,8 @@ public sealed class PipelineSenderTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_client_that_has_published_waits_until_the_subscribers_have_the_message()
     {
-        Guid brokerSession = (await CallBrokerAsync(new MessageRequest(MessageRequestKind.Join))).BrokerSession;
+        var poll = new MessageRequest(MessageRequestKind.Poll, Guid.NewGuid(), IsUrgent: true);
+        MessageReply opened = await CallBrokerAsync(poll);
         var earlier = new TaskCompletionSource<WriteResult>();
         _nextResult = earlier.Task;
         _ = SendAsync("SET earlier 1");
@@ -92,11 +91,12 @@ public sealed class PipelineSenderTests : IAsyncLifetime
         Assert.Equal(2, _writes.Last().Pipelines.Length);
         await Eventually.TrueAsync(() => !_drains.IsEmpty || publisher.IsCompleted);
         Assert.Equal("+OK", await SendAsync("SET later 1"));
-        var poll = new MessageRequest(MessageRequestKind.Poll, brokerSession);
-        Assert.Single((await CallBrokerAsync(poll)).Messages!);
+        poll = poll with { Timeline = opened.Timeline, Position = opened.Position };
+        MessageReply fetched = await CallBrokerAsync(poll);
+        Assert.Single(fetched.Messages!);
         Assert.False(publisher.IsCompleted || _drains.Single().IsCompleted);
 
-        _ = CallBrokerAsync(poll with { Number = 1 });
+        _ = CallBrokerAsync(poll with { Position = fetched.Position });
         Assert.Equal(":0", await publisher);
     }
 
@@ -122,30 +122,18 @@ public sealed class PipelineSenderTests : IAsyncLifetime
         {
             BeforeWrite = (request, _) =>
             {
-                if (request is CommandRequest { IsLarge: true })
-                {
-                    transfers++;
-                    _time.Advance(ClusterCalls.MaxWait);
-                }
-
+                transfers += request is CommandRequest { IsLarge: true } ? 1 : 0;
                 return Task.CompletedTask;
             },
         };
-        var cluster = new ClusterCalls(store, _time, NullLogger.Instance, CancellationToken.None);
-        var sender = new PipelineSender(cluster, Random.Shared, Command.MaxBytes);
+        var client = new FakeWaitingClient(TestServer.ServicesOn(store, _time));
 
-        PipelineOutcome outcome = await sender.SendLargeAsync(TestCommands.Parse("INCR first"), inDoubt: null);
-
-        Assert.Equal(":2", outcome.Failure?.Text ?? outcome.Result!.Results[0].Text());
+        Assert.Equal(":2", await client.AskAsync("INCR first", isLarge: true));
         Assert.Equal(1, transfers);
     }
 
     private Task<MessageReply> CallBrokerAsync(MessageRequest request) =>
         _server.Node.CallBrokerAsync(request).AsTask();
 
-    private async Task<string> SendAsync(string command)
-    {
-        PipelineOutcome outcome = await _sender.WriteAsync([TestCommands.Parse(command)]).WaitAsync(Eventually.Timeout);
-        return outcome.Failure?.Text ?? outcome.Result!.Results[0].Text();
-    }
+    private Task<string> SendAsync(string command) => _client.AskAsync(command);
 }

@@ -1,0 +1,53 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Redis.Cluster;
+
+/// <summary>The pipelines that travel in one request. It stands for all their clients. Not thread-safe.</summary>
+internal sealed class PipelineRequest : IWaitingClient
+{
+    private readonly List<Command[]> _pipelines = [];
+    private readonly List<CommandWait> _waits = [];
+
+    public PipelineRequest() { }
+
+    public PipelineRequest(Command[] pipeline, CommandWait wait) => Add(pipeline, wait);
+
+    /// <inheritdoc cref="CommandRequest.ExpectedCost"/>
+    public TimeSpan ExpectedCost { get; init; }
+
+    /// <summary>True for a large command.</summary>
+    public bool IsLarge { get; init; }
+
+    /// <summary>
+    /// If set, it is called when a client has given up, and the request waits on. A write must find out its outcome.
+    /// </summary>
+    public Action? OnAbandoned { get; set; }
+
+    /// <summary>Adds a pipeline, and returns its index.</summary>
+    public int Add(Command[] pipeline, CommandWait wait)
+    {
+        _pipelines.Add(pipeline);
+        _waits.Add(wait);
+        return _pipelines.Count - 1;
+    }
+
+    public CommandRequest ToRequest(IdempotencyToken? token, int maxValueBytes) =>
+        new([.. _pipelines], token, maxValueBytes, ExpectedCost, IsLarge: IsLarge);
+
+    public bool OnWaiting(bool isDelayed)
+    {
+        bool isAbandoned = false;
+        foreach (CommandWait wait in _waits)
+        {
+            isAbandoned |= wait.HasClientGivenUp();
+        }
+
+        if (isAbandoned && OnAbandoned is not null)
+        {
+            OnAbandoned();
+            return false;
+        }
+
+        return isAbandoned;
+    }
+}

@@ -1,0 +1,51 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Redis.Cluster;
+
+/// <summary>The times for which the commands of Redis clients wait, and how they depend on each other.</summary>
+/// <param name="FailoverTimeout">After this time without a primary, commands fail.</param>
+/// <param name="MaxCommandTime">The time limit of a large command.</param>
+internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTime)
+{
+    /// <summary>The pause before an attempt is repeated.</summary>
+    public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The same for a large command, because each of its attempts can send 64 MiB.</summary>
+    public static readonly TimeSpan LargeRetryPause = 5 * RetryPause;
+
+    /// <summary>A waiting command checks this often whether its time is up, and whether its client has gone.</summary>
+    public static readonly TimeSpan CheckPeriod = 2 * RetryPause;
+
+    /// <summary>
+    /// A command that has waited this long is <em>delayed</em>. It then ends if its client has gone. This is not zero,
+    /// because some clients send commands and close at once, or close only their sending side.
+    /// </summary>
+    public static readonly TimeSpan Delayed = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>A probe without an answer has failed after this time. <see cref="FailoverTimeout"/> is no less.</summary>
+    public static readonly TimeSpan Probe = TimeSpan.FromSeconds(3);
+
+    /// <summary>The time for which commands still run after their connection or their process has begun to end.</summary>
+    public static readonly TimeSpan Drain = TimeSpan.FromSeconds(3);
+
+    /// <summary>
+    /// A script goes on to the next primary only within this time of its lost attempt. A stuck script takes longer to
+    /// end its primary, so it never reaches the next one.
+    /// </summary>
+    public static readonly TimeSpan ScriptRepeat = TimeSpan.FromSeconds(10);
+
+    /// <summary>The time for which a failure returns the elements of a blocking pop.</summary>
+    public static readonly TimeSpan PopHold = TimeSpan.FromSeconds(4);
+
+    /// <summary>The period of the checks whether a pop's reply has arrived, and of the requests with acks.</summary>
+    public static readonly TimeSpan PopCheckPeriod = TimeSpan.FromMilliseconds(25);
+
+    /// <summary>If a wait for <see cref="PopHold"/> has taken this long, the process was paused.</summary>
+    public static readonly TimeSpan PopHoldWithPause = PopHold + TimeSpan.FromSeconds(1);
+
+    /// <summary>The deadline of a pop that is still held is postponed this often.</summary>
+    public static readonly TimeSpan PopExtension = DeferredTask.AckTime / 2;
+
+    /// <summary>The longest wait of a command for any reason. It outlasts a large command and the pause after it.</summary>
+    public TimeSpan MaxWait => 2 * MaxCommandTime > FailoverTimeout ? 2 * MaxCommandTime : FailoverTimeout;
+}
