@@ -25,13 +25,13 @@ public sealed class DashboardQueueTests(DashboardTests.Machine machine) : IClass
         Assert.True(exitCode == 0, printed);
         ClusterView view = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         SiloProcess node = machine.Cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
-        using var sidekiq = new SidekiqLoad(new IPEndPoint(node.Address, machine.RedisPort), network: null);
+        using var sidekiq = new JobLoad(JobLoad.Sidekiq, new IPEndPoint(node.Address, machine.RedisPort));
         using ChildProcess bullMq = ChildProcess.Start(
             scripts,
             "bullmq",
             ["node", "bullmq-busy.js", $"{node.Address}", $"{machine.RedisPort}"]
         );
-        await sidekiq.WaitUntilWorkingAsync();
+        await sidekiq.StartAsync();
         using Wire wire = await Wire.ConnectAsync(machine.RedisPort, node.Address);
         await Eventually.TrueAsync(async () => await wire.AskAsync("EXISTS bull:mail:2400") == ":1");
 

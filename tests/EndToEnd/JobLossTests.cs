@@ -14,6 +14,7 @@ namespace Diststore.EndToEnd.Tests;
 /// The scripts are in the folder <c>Redis</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a port,
 /// the number of jobs, and the jobs per second. They append the id of each job to the files <c>acknowledged</c> and
 /// <c>ran</c>. After an error, a producer goes on with a new id. A worker appends its process id to <c>started</c>.
+/// With <c>OWN_NODE_FAILS</c>, a script has the settings that the docs recommend for the failure of its own node.
 /// </para>
 /// </summary>
 [Trait("Category", "nightly")]
@@ -43,13 +44,13 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
     private string Scripts => _directory["scripts"];
 
     [SkippableFact]
-    public Task Every_acknowledged_job_of_Sidekiq_runs() => RunAsync(["ruby", "sidekiq-faults.rb"]);
+    public Task Every_acknowledged_job_of_Sidekiq_runs() => RunAsync(JobLoad.Sidekiq);
 
     [SkippableFact]
-    public Task Every_acknowledged_job_of_Celery_runs() => RunAsync([RedisProgramsTests.Python, "celery-faults.py"]);
+    public Task Every_acknowledged_job_of_Celery_runs() => RunAsync("celery-faults.py");
 
     [SkippableFact]
-    public Task Every_acknowledged_job_of_BullMQ_runs() => RunAsync(["node", "bullmq-faults.js"]);
+    public Task Every_acknowledged_job_of_BullMQ_runs() => RunAsync("bullmq-faults.js");
 
     /// <inheritdoc/>
     public void Dispose()
@@ -59,9 +60,10 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         _directory.Dispose();
     }
 
-    private async Task RunAsync(string[] command)
+    private async Task RunAsync(string script)
     {
-        await InstallAsync();
+        await JobLoad.InstallAsync(script, Scripts);
+        string[] command = ["env", "OWN_NODE_FAILS=1", .. JobLoad.CommandOf(script)];
         int port = Ports.Free(1, [IPAddress.Any])[0];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = Nodes, Settings = [$"Redis:Port={port}"] }
@@ -117,19 +119,6 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
 
         await cluster.StartAgainAsync();
         await interval;
-    }
-
-    private async Task InstallAsync()
-    {
-        Skip.If(Programs.Find("sidekiq") is null || Programs.Find("npm") is null, "sidekiq or npm is not installed");
-        (int exitCode, _) = await ChildProcess.RunAsync(
-            _directory.Path,
-            [RedisProgramsTests.Python, "-c", "import celery"]
-        );
-        Skip.If(exitCode != 0, "Celery is not installed");
-        await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis"), Scripts);
-        (exitCode, string printed) = await RedisProgramsTests.Servers.InstallNodePackagesAsync(Scripts);
-        Assert.True(exitCode == 0, printed);
     }
 
     private void StartClients(string[] command, ProcessCluster cluster, int port, int jobsPerProducer)

@@ -83,7 +83,7 @@ public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
     [InlineData(WriteStep.Evaluation)]
     [InlineData(WriteStep.Append)]
     [InlineData(WriteStep.Apply)]
-    public async Task A_large_command_takes_effect_wholly_or_not_at_all_if_the_primary_dies(WriteStep step)
+    public async Task A_large_command_takes_effect_once_and_gets_its_reply_if_the_primary_dies(WriteStep step)
     {
         await using ProcessCluster cluster = await StartAsync();
         (ClusterView view, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
@@ -113,18 +113,13 @@ public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
         output.WriteLine($"killed after {written} written bytes; the reply is {reply}");
         Assert.False(wasAnswered, $"the command ended before the kill: {reply}");
         Assert.True(step != WriteStep.Evaluation || written < BytesInAppend, "the evaluation ended before the kill");
-        Assert.Matches("^(:1$|-LOADING |-UNKNOWN )", reply);
-
-        // After the next write of the connection, the failed one cannot take effect anymore.
-        await Eventually.TrueAsync(async () => await wire.AskAsync("SET fence 1") == "+OK", cluster.Tails);
-        bool hasRun = await HasRunWhollyAsync(third);
-        output.WriteLine($"the command has taken effect: {hasRun}");
-        Assert.True(reply.StartsWith("-UNKNOWN ", StringComparison.Ordinal) || hasRun == (reply == ":1"));
+        Assert.Equal(":1", reply);
+        await AssertHasRunOnceAsync(third);
 
         // The killed node has a part of the batch on its disk. It must end with the same data.
         await cluster.StartAgainAsync();
         await cluster.FailOverToAsync(primary, Eventually.Timeout);
-        Assert.Equal(hasRun, await HasRunWhollyAsync(primary));
+        await AssertHasRunOnceAsync(primary);
     }
 
     // Counts the bytes that the process has written to files. It sends to sockets with other system calls.
@@ -159,8 +154,7 @@ public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
         }
     }
 
-    // Returns false if the large script has left nothing. Fails if it has left a part, or has run twice.
-    private async Task<bool> HasRunWhollyAsync(SiloProcess node)
+    private async Task AssertHasRunOnceAsync(SiloProcess node)
     {
         var server = new IPEndPoint(node.Address, _port);
         int found = 0;
@@ -172,7 +166,6 @@ public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
         }
 
         string runs = await RedisPeers.AskAsync(server, "GET runs");
-        Assert.True((found, runs) is (0, "$-1") or (Keys, "1"), $"{node.Name} has {found} keys, and runs is {runs}");
-        return found == Keys;
+        Assert.True((found, runs) is (Keys, "1"), $"{node.Name} has {found} keys, and runs is {runs}");
     }
 }

@@ -27,9 +27,6 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
     private static readonly int Percent = LongRun.Number("DISTSTORE_BACKLOG_PERCENT", 100);
     private static readonly TimeSpan StepDeadline = TimeSpan.FromMinutes(3);
 
-    // An unacked pop is requeued 10 s after a large write at the earliest. Only then would its job run twice.
-    private static readonly TimeSpan RequeueTime = TimeSpan.FromSeconds(15);
-
     private static readonly Backlog DueJobs = new(
         ["php", "laravel-backlog.php"],
         FullSize: 50_000,
@@ -97,12 +94,11 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         (_, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
-        using var sidekiq = new SidekiqLoad(server, third.Network);
-        await sidekiq.WaitUntilWorkingAsync();
+        using var sidekiq = new JobLoad(JobLoad.Sidekiq, server, third.Network);
+        await sidekiq.StartAsync();
 
         await ClearBesideOthersAsync(DueJobs, new Site("node", server, third.Network), cluster);
-        await Task.Delay(RequeueTime, TimeProvider.System); // a requeue that does not happen has no event
-        output.WriteLine(await sidekiq.StopAndCheckAsync());
+        output.WriteLine(await sidekiq.CheckAsync());
     }
 
     [GeneratedRegex(@"^(?<result>.*) \((?<time>\d+ ms)\)$", RegexOptions.Multiline)]
@@ -122,11 +118,11 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
         await RunAsync(backlog, "fill", redis);
         string atRedis = await WorkAsync(backlog, redis);
 
-        using var sidekiq = new SidekiqLoad(servers.Node, network: null);
-        await sidekiq.WaitUntilWorkingAsync();
+        using var sidekiq = new JobLoad(JobLoad.Sidekiq, servers.Node);
+        await sidekiq.StartAsync();
         string atNode = await ClearBesideOthersAsync(backlog, new Site("node", servers.Node), servers.Cluster);
         string atGateway = await ClearBesideOthersAsync(backlog, new Site("gateway", servers.Gateway), servers.Cluster);
-        output.WriteLine(await sidekiq.StopAndCheckAsync());
+        output.WriteLine(await sidekiq.CheckAsync());
         output.WriteLine($"times: Redis {atRedis} | node {atNode} | gateway {atGateway}");
     }
 

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Globalization;
 using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
@@ -83,12 +82,12 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         try
         {
             await WaitForRequestsAsync(good);
-            long before = MemoryMiB(node, "VmRSS");
+            long before = node.Process.MemoryMiB("VmRSS");
             await attack(good);
             await stop.CancelAsync();
             await Task.WhenAll(good.Select(static client => client.Running));
 
-            long peak = MemoryMiB(node, "VmHWM");
+            long peak = node.Process.MemoryMiB("VmHWM");
             output.WriteLine(
                 $"resident memory: {before} MiB before, {peak} MiB at most, the bound is {before + maxGrowthMiB} MiB"
             );
@@ -124,13 +123,6 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             () => string.Join('\n', good.Select(static client => $"{client} {client.Running.Exception}"))
         );
     }
-
-    private static long MemoryMiB(SiloProcess node, string field) =>
-        long.Parse(
-            File.ReadLines($"/proc/{node.Process.Id}/status")
-                .Single(line => line.StartsWith(field, StringComparison.Ordinal))[(field.Length + 1)..^2],
-            CultureInfo.InvariantCulture
-        ) / 1024;
 
     private static string Summarize(IEnumerable<string?> replies) =>
         string.Join(
@@ -214,7 +206,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             Enumerable.Repeat($"SETRANGE k {MaxValueBytes - 1} x", count)
         );
         output.WriteLine($"SETRANGE: {Summarize(replies)} in {clock.Elapsed.TotalSeconds:0.0} s");
-        Assert.All(replies, static reply => Assert.Matches($"^(:{MaxValueBytes}$|-LOADING |-UNKNOWN )", reply));
+        Assert.All(replies, static reply => Assert.Matches($"^(:{MaxValueBytes}$|-LOADING )", reply));
         Assert.Contains($":{MaxValueBytes}", replies);
     }
 

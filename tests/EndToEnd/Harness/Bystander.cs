@@ -31,7 +31,6 @@ internal sealed class Bystander : IDisposable
     private volatile int _acknowledged;
 
     // One loop writes each of these. Others read them only after the loops have ended.
-    private int _refused;
     private int _reads;
     private TimeSpan _heldUp;
     private TimeSpan _longestWrite;
@@ -57,10 +56,7 @@ internal sealed class Bystander : IDisposable
         return new Bystander(await ConnectAsync(), await ConnectAsync(), primary);
     }
 
-    /// <summary>
-    /// Ends the client. Fails if a read got an error or an old value, or if a write got another error than
-    /// <c>LOADING</c>.
-    /// </summary>
+    /// <summary>Ends the client. Fails if a command got an error, or a read got an old value.</summary>
     public async Task StopAndCheckAsync()
     {
         _stopping = true;
@@ -70,7 +66,7 @@ internal sealed class Bystander : IDisposable
 
     /// <inheritdoc/>
     public override string ToString() =>
-        $"{_acknowledged} writes, {_refused} LOADING, longest {_longestWrite.TotalMilliseconds:0} ms, "
+        $"{_acknowledged} writes, longest {_longestWrite.TotalMilliseconds:0} ms, "
         + $"writable {WritableShare:P0} of the time; {_reads} reads, longest {_longestRead.TotalMilliseconds:0} ms; "
         + $"longest GC pause of the primary at most {_longestGarbagePause.TotalMilliseconds:0} ms";
 
@@ -92,18 +88,9 @@ internal sealed class Bystander : IDisposable
             string reply = await _writer.AskAsync($"INCR {_key}");
             TimeSpan time = _clock.Elapsed - began;
             _longestWrite = Max(_longestWrite, time);
-            bool isRefused = reply.StartsWith("-LOADING ", StringComparison.Ordinal);
-            if (isRefused)
-            {
-                _refused++;
-            }
-            else
-            {
-                Assert.True(reply == $":{_acknowledged + 1}", $"the write after {_acknowledged} got {reply}");
-                _acknowledged++;
-            }
-
-            if (isRefused || time > MaxQuickWriteTime)
+            Assert.True(reply == $":{_acknowledged + 1}", $"the write after {_acknowledged} got {reply}");
+            _acknowledged++;
+            if (time > MaxQuickWriteTime)
             {
                 _heldUp += time;
             }

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Globalization;
 using System.Runtime.InteropServices;
 using Diststore.Tests.Common;
 
@@ -66,6 +67,13 @@ internal sealed partial class ChildProcess : IDisposable
 
     /// <summary>Returns the last lines of the output, for failure messages.</summary>
     public string Tail(int lines = 25) => string.Join('\n', Output.TrimEnd().Split('\n').TakeLast(lines));
+
+    /// <summary>Returns a field of <c>/proc/PID/status</c> in MiB, such as <c>VmRSS</c> or <c>VmHWM</c>.</summary>
+    public long MemoryMiB(string field)
+    {
+        string line = File.ReadLines($"/proc/{Id}/status").Single(each => each.StartsWith(field, StringComparison.Ordinal));
+        return long.Parse(line[(field.Length + 1)..^2], CultureInfo.InvariantCulture) / 1024;
+    }
 
     /// <summary>Starts a program.</summary>
     /// <param name="directory">The working directory. It also holds the log file.</param>

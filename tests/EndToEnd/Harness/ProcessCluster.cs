@@ -322,6 +322,52 @@ internal sealed class ProcessCluster : IAsyncDisposable
         return (view, third);
     }
 
+    /// <summary>Waits until three nodes have settled, and returns the node with a role.</summary>
+    public async Task<SiloProcess> WaitForRoleAsync(NodeRole role)
+    {
+        (ClusterView view, SiloProcess third) = await WaitForRegistryOnThirdNodeAsync();
+        return role switch
+        {
+            NodeRole.Primary => this[view.Primary!],
+            NodeRole.Secondary => this[view.Secondary!],
+            _ => third,
+        };
+    }
+
+    /// <summary>Lets a node go away, runs <paramref name="meanwhile"/>, and starts the node again.</summary>
+    public async Task FailAndRecoverAsync(SiloProcess node, Fault fault, Func<Task> meanwhile)
+    {
+        switch (fault)
+        {
+            case Fault.Kill:
+                node.Kill();
+                break;
+            case Fault.Freeze:
+                node.Process.Pause();
+                break;
+            default:
+                node.Process.Terminate();
+                break;
+        }
+
+        await meanwhile();
+        if (fault == Fault.Freeze)
+        {
+            SiloProcess other = Running.First(each => each != node);
+            await Eventually.TrueAsync("the node is missed", async () =>
+                !(await other.Http.ClusterAsync()).Nodes.ContainsKey(node.Name)
+            );
+            node.Process.Resume();
+            await WaitUntilCompleteAsync(); // it exits if it was declared dead
+        }
+        else
+        {
+            await node.Process.WaitForExitAsync(Eventually.Timeout);
+        }
+
+        await StartAgainAsync();
+    }
+
     private static bool HostsRegistry(string output) =>
         output.LastIndexOf("The registry runs on this node", StringComparison.Ordinal)
         > output.LastIndexOf("The registry leaves this node", StringComparison.Ordinal);

@@ -1,11 +1,12 @@
-// A producer or a worker of BullMQ, for JobLossTests. Arguments: see there.
+// A producer or a worker of BullMQ, for JobLossTests and JobLoad. Arguments: see JobLossTests.
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
 const [role, host, port, jobs, perSecond] = process.argv.slice(2);
 const connection = { host, port: Number(port) };
-const report = error => console.log(error.message);
+const ownNodeFails = 'OWN_NODE_FAILS' in process.env;
+const report = error => console.log(`error: ${error.message}`);
 
 async function produce() {
   const queue = new Queue('faults', { connection }).on('error', report);
@@ -14,7 +15,7 @@ async function produce() {
     await sleep(Math.max(began + acknowledged * 1000 / perSecond - Date.now(), 0));
     const id = `${host}/${attempt}`;
     try {
-      await queue.add('record', id, { attempts: 3, removeOnComplete: true });
+      await queue.add('record', id, ownNodeFails ? { attempts: 3, removeOnComplete: true } : {});
       appendFileSync('acknowledged', `${id}\n`);
       acknowledged++;
     } catch (error) {
@@ -29,7 +30,8 @@ if (role === 'work') {
   const record = async job => appendFileSync('ran', `${job.data}\n`);
 
   // A job stalls if the reply that has it dies with a node. By default, the second stall fails the job without a run.
-  const worker = new Worker('faults', record, { connection, concurrency: 5, maxStalledCount: 10 });
+  const settings = ownNodeFails ? { concurrency: 5, maxStalledCount: 10 } : {};
+  const worker = new Worker('faults', record, { connection, ...settings });
   worker.on('error', report);
   worker.on('failed', (job, error) => console.log(`${job?.data} has failed: ${error.message}`));
   appendFileSync('started', `${process.pid}\n`);

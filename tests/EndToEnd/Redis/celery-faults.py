@@ -1,4 +1,4 @@
-"""A producer or a worker of Celery, for JobLossTests. Arguments: see there."""
+"""A producer or a worker of Celery, for JobLossTests and JobLoad. Arguments: see JobLossTests."""
 import itertools
 import os
 import sys
@@ -11,7 +11,9 @@ app = Celery("faults", broker=f"redis://{host}:{port}")
 
 # A task that a worker has taken but not acknowledged returns after this time. The default is an hour.
 # If a worker exits while it returns such tasks, its lock keeps the others from that, by default for five minutes.
-app.conf.broker_transport_options = {"visibility_timeout": 20, "unacked_mutex_expire": 10}
+own_node_fails = "OWN_NODE_FAILS" in os.environ
+if own_node_fails:
+    app.conf.broker_transport_options = {"visibility_timeout": 20, "unacked_mutex_expire": 10}
 
 
 def append(name, line):
@@ -41,17 +43,19 @@ def produce():
             acknowledged += 1
 
 
-# A worker exits if one of its writes gets UNKNOWN. It then starts again, as it would under a service manager.
-def work():
+# A worker can exit if its connection breaks. It then starts again, as it would under a service manager.
+def work_and_restart():
     options = ["--pool=solo", "--without-mingle", "--without-gossip", "--without-heartbeat"]
-    append("started", os.getpid())
     try:
         app.worker_main(["--quiet", "worker", *options])
     finally:
         os.execv(sys.executable, [sys.executable, *sys.argv])
 
 
-if role == "work":
-    work()
-else:
+if role == "produce":
     produce()
+else:
+    append("started", os.getpid())
+    if own_node_fails:
+        work_and_restart()
+    app.worker_main(["--quiet", "worker"])

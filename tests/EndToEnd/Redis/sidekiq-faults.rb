@@ -1,4 +1,4 @@
-# A producer or a worker of Sidekiq, for JobLossTests and SidekiqLoad. Arguments: see JobLossTests.
+# A producer or a worker of Sidekiq, for JobLossTests and JobLoad. Arguments: see JobLossTests.
 require "sidekiq"
 
 $stdout.sync = true # otherwise a killed producer would lose the errors that it has printed
@@ -29,7 +29,7 @@ jobs.to_i.times do |number|
     Record.perform_async(id)
     File.write("acknowledged", "#{id}\n", mode: "a")
   rescue Redis::BaseError => error
-    puts error.message
+    puts "error: #{error.message}"
     sleep 0.2
     retry
   end

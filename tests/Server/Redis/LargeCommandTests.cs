@@ -35,6 +35,21 @@ public sealed class LargeCommandTests
     }
 
     [Fact]
+    public async Task A_script_that_changes_many_short_keys_runs_again_as_a_large_command()
+    {
+        await using TestServer server = await StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
+        using Wire client = await server.ConnectAsync();
+        int keys = CommandLimits.Normal.WrittenEntries;
+
+        Assert.Equal($":{keys}", await client.AskAsync(SetKeys(keys)));
+        Assert.Equal(0, _gate.LargeRuns);
+        Assert.Equal($":{keys + 1}", await client.AskAsync(SetKeys(keys + 1)));
+        Assert.Equal(1, _gate.LargeRuns);
+
+        static string SetKeys(int count) => Eval($"for i = 1, {count} do redis.call('set', i, 1) end return {count}");
+    }
+
+    [Fact]
     public async Task It_also_runs_again_if_the_answer_that_named_the_limit_is_lost()
     {
         var lost = new LostWrite(new TestTime(), static _ => true) { HasRun = true };

@@ -45,6 +45,7 @@ public sealed class KeySpace
     private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
+    private int _changedBeforeCommand; // entries
 
     internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
     {
@@ -386,6 +387,7 @@ public sealed class KeySpace
         _commandNumber++;
         _readBytes = 0;
         _writtenBytes = 0;
+        _changedBeforeCommand = _changed.Count;
         Clock.Restart(isWallTime: Limits.IsLarge);
     }
 
@@ -477,6 +479,10 @@ public sealed class KeySpace
         UsedBytes += entry.SizeBytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
         bool wasChangedByThisCommand = wasChanged && former.CommandNumber == _commandNumber;
         AddWrite(wasChangedByThisCommand ? entry.SizeBytes - overwrittenBytes : entry.SizeBytes);
+        if (_changed.Count - _changedBeforeCommand > Limits.WrittenEntries)
+        {
+            throw new WorkLimitException($"it changes more than {Limits.WrittenEntries} keys", LimitKind.Bytes);
+        }
     }
 
     // The limits always leave room for two values of the largest size that the operator allows.
