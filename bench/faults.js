@@ -1,5 +1,6 @@
 // The clients, the check and the chart of faults.sh. A folder holds the operations of one run, as lines of JSON.
 // Their times are microseconds since 1970.
+import { once } from 'node:events';
 import { openSync, readdirSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import Redis from 'ioredis';
@@ -93,6 +94,63 @@ async function append(folder, sentinels, machine, system) {
   }
 
   await Promise.all(times(CLIENTS_PER_MACHINE, index => runClient((machine - 1) * CLIENTS_PER_MACHINE + index)));
+}
+
+// Runs a program that knows one address, until SIGTERM: a counter, a publisher and a subscriber. A client connects again
+// if its connection closes, but repeats no command. Saves the cells of the table's row.
+async function observe(rowPath) {
+  const counts = { commands: 0, errors: 0, closed: 0 };
+  const unreceived = new Set();
+  const published = [];
+  let longestPause = 0;
+  let isRunning = true;
+  process.on('SIGTERM', () => {
+    isRunning = false;
+  });
+
+  async function open() {
+    const client = new Redis({
+      host: '127.0.0.1', password: process.env.PASSWORD, commandTimeout: READ_TIMEOUT_MILLISECONDS,
+      retryStrategy: () => RECONNECT_MILLISECONDS, maxRetriesPerRequest: 0, autoResendUnfulfilledCommands: false,
+    }).on('error', error => console.error(error.message));
+    client.on('ready', () => client.once('close', () => counts.closed++));
+    await once(client, 'ready');
+    return client;
+  }
+
+  async function repeat(send) {
+    const client = await open();
+    for (let number = 0, repliedAt = now(); isRunning; number++) {
+      try {
+        counts.commands++;
+        await send(client, number);
+        longestPause = Math.max(longestPause, now() - repliedAt);
+        repliedAt = now();
+      } catch (error) {
+        counts.errors++;
+      }
+      await sleep(PAUSE_MILLISECONDS);
+      while (isRunning && client.status !== 'ready') {
+        await sleep(PAUSE_MILLISECONDS);
+      }
+    }
+  }
+
+  const subscriber = await open();
+  subscriber.on('message', (_, number) => unreceived.delete(Number(number)));
+  await subscriber.subscribe('numbers');
+  await Promise.all([
+    repeat(client => client.incr('counter')),
+    repeat(async (client, number) => {
+      unreceived.add(number);
+      await client.publish('numbers', number);
+      published.push(number);
+    }),
+  ]);
+  await subscriber.ping(); // follows the last message
+  const missed = published.filter(number => unreceived.has(number)).length;
+  const cells = [...Object.values(counts), missed].map(count => count.toLocaleString('en-US'));
+  writeFileSync(rowPath, [...cells, (longestPause / 1e6).toFixed(1)].join(' | '));
 }
 
 function loadOperations(folder) {
@@ -228,5 +286,5 @@ function draw(tablePath, faults, seed, chartPath) {
 }
 
 const [command, ...rest] = process.argv.slice(2);
-await { append, check, draw }[command](...rest);
+await { append, observe, check, draw }[command](...rest);
 process.exit(0);

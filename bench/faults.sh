@@ -7,7 +7,10 @@
 # a kill, a pause and a partition, of the primary and of another machine. A fault lasts 6 s, and the next one waits until
 # the system has recovered. A kill leaves the kernel's page cache, so it is no power failure.
 #
-# Prints a table in Markdown, and draws docs/images/faults.svg. The exit code is 1 if Diststore lost or doubled a write.
+# A fourth machine never fails. It has a gateway, or HAProxy before Valkey, and a program that knows only this address. The
+# program counts its errors, its closed connections and the messages that it misses.
+#
+# Prints two tables in Markdown, and draws docs/images/faults.svg. The exit code is 1 if Diststore lost or doubled a write.
 # BENCH_HISTORY names a folder for the histories, in the format of Jepsen's list-append. Needs root. Installs Valkey
 # like redis.sh.
 #
@@ -19,11 +22,11 @@ faults=${1:-12} seed=${2:-1}
 fault_seconds=6 calm_seconds=2 warm_up_seconds=5 max_recovery_seconds=120
 network=192.0.2
 ((EUID == 0)) || { say "network namespaces need root"; exit 1; }
-need curl dotnet ip:iproute2 iptables
+need curl dotnet haproxy ip:iproute2 iptables
 need_peers
 need_node_packages faults.js
 disk=$(on_disk)
-publish src/Silo
+publish src/Silo src/Gateway
 histories=${BENCH_HISTORY:-$work}
 mkdir -p "$histories"
 
@@ -48,12 +51,12 @@ has_namespace() { alive "$1" && [[ ! /proc/${pid_of[$1]}/ns/net -ef /proc/$$/ns/
 
 create_machines() {
   local machine
-  for machine in hub 1 2 3; do
+  for machine in hub 1 2 3 4; do
     start "machine-$machine" unshare --net sleep infinity
     within 10 has_namespace "machine-$machine"
   done
   on hub ip link add hub up type bridge mcast_snooping 0
-  for machine in 1 2 3; do
+  for machine in 1 2 3 4; do
     on hub ip link add "to-$machine" up master hub type veth peer name eth0 netns "${pid_of[machine-$machine]}"
     on "$machine" ip address add "$network.$machine/24" dev eth0
     on "$machine" ip link set eth0 up
@@ -100,6 +103,35 @@ start_process() {
     server) start_on "$2" server "$peers/valkey-server" "$work/$system-$2/server.conf" ;;
     sentinel) start_on "$2" sentinel "$peers/valkey-server" "$work/$system-$2/sentinel.conf" --sentinel ;;
   esac
+}
+
+# HAProxy sends all connections to the server that says that it is the primary, and closes them when it no longer is.
+configure_haproxy() {
+  cat >"$work/haproxy.conf" <<END
+listen valkey
+  bind 127.0.0.1:6379
+  timeout connect 500ms
+  timeout client 1h
+  timeout server 1h
+  option tcp-check
+  tcp-check send "AUTH $PASSWORD\r\nINFO replication\r\n"
+  tcp-check expect string role:master
+  default-server check inter 500ms fall 2 rise 2 on-marked-down shutdown-sessions
+$(for machine in 1 2 3; do echo "  server valkey-$machine $network.$machine:6379"; done)
+END
+}
+
+takes_writes() { [[ $(on 4 timeout 2 "$peers/valkey-cli" --no-auth-warning -a "$PASSWORD" set ready 1 2>>"$work/ask.log") == OK ]]; }
+
+start_one_address() {
+  if [[ $system == diststore ]]; then
+    start_on 4 address dotnet "$(program src/Gateway Diststore.Gateway)" "${common[@]}" --Diststore:Redis:Port=6379 \
+      --Diststore:Cluster:Join="$network.1,$network.2,$network.3" --Diststore:Security:Tokens="$PASSWORD"
+  else
+    configure_haproxy
+    start_on 4 address haproxy -db -f "$work/haproxy.conf"
+  fi
+  within $max_recovery_seconds takes_writes
 }
 
 start_machine() {
@@ -186,12 +218,12 @@ note() {
 cut_off() {
   local machine
   on "$1" iptables -A INPUT -i eth0 -j DROP
-  for machine in 1 2 3; do on "$machine" iptables -A INPUT -i eth0 -s "$network.$1" -j DROP; done
+  for machine in 1 2 3 4; do on "$machine" iptables -A INPUT -i eth0 -s "$network.$1" -j DROP; done
 }
 
 reconnect() {
   local machine
-  for machine in 1 2 3; do on "$machine" iptables -F; done
+  for machine in 1 2 3 4; do on "$machine" iptables -F; done
 }
 
 # inject KIND MACHINE: a pause spares the Sentinel, which would refuse to act for 30 s afterwards (TILT).
@@ -231,6 +263,8 @@ run() {
   local machine fault kind distance
   mkdir "$work/$system"
   start_system
+  start_one_address
+  start_on 4 clients node "$work/faults.js" observe "$work/$system.seen"
   for machine in 1 2 3; do
     start_on "$machine" clients node "$work/faults.js" append "$work/$system" "$sentinels" "$machine" "$system"
   done
@@ -244,14 +278,15 @@ run() {
     within $max_recovery_seconds has_recovered
     sleep $calm_seconds
   done
-  for machine in 1 2 3; do kill -TERM "${pid_of[clients-$machine]}"; done
-  for machine in 1 2 3; do
+  for machine in 1 2 3 4; do kill -TERM "${pid_of[clients-$machine]}"; done
+  for machine in 1 2 3 4; do
     wait "${pid_of[clients-$machine]}"
     stop "clients-$machine"
   done
   within $max_recovery_seconds has_recovered
   on 1 node "$work/faults.js" check "$work/$system" "$sentinels" "$histories/$system.edn" >"$work/$system.row"
   for machine in 1 2 3; do kill_machine "$machine"; done
+  stop address-4
 }
 
 mapfile -t planned < <(schedule)
@@ -272,6 +307,13 @@ tee "$work/table.md" <<END
 | Diststore | $(<"$work/diststore.row") |
 | Valkey | $(<"$work/valkey.row") |
 | Valkey with \`WAITAOF\` | $(<"$work/waitaof.row") |
+END
+cat <<END
+
+| at one address | commands | errors | closed connections | missed messages | longest pause, s |
+| --- | --- | --- | --- | --- | --- |
+| Diststore, through a gateway | $(<"$work/diststore.seen") |
+| Valkey with Sentinel, through HAProxy | $(<"$work/valkey.seen") |
 END
 node "$work/faults.js" draw "$work/table.md" "$faults" "$seed" "$root/docs/images/faults.svg"
 [[ $(cut -d '|' -f 2,3 "$work/diststore.row") == ' 0 | 0 ' ]] || { say "Diststore lost or doubled a write"; exit 1; }

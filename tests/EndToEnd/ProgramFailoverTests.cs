@@ -1,6 +1,7 @@
 using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests;
@@ -43,7 +44,9 @@ public sealed class ProgramFailoverTests(ITestOutputHelper output) : IAsyncLifet
         for (int failover = 0; failover < Failovers; failover++)
         {
             SiloProcess primary = await _cluster.WaitForRoleAsync(NodeRole.Primary);
-            await _cluster.FailAndRecoverAsync(primary, faults[failover % faults.Length], () => load.WaitForJobsAsync());
+            await _cluster.FailAndRecoverAsync(primary, faults[failover % faults.Length], () =>
+                load.WaitForJobsAsync()
+            );
         }
 
         output.WriteLine(await load.CheckAsync());
@@ -57,7 +60,8 @@ public sealed class ProgramFailoverTests(ITestOutputHelper output) : IAsyncLifet
         await load.StartAsync(workers: 8);
         await load.WaitForJobsAsync(100);
 
-        string reply = await RedisPeers.AskAsync(_server, "EVAL repeat(redis.call)('incr','n')until(false) 0");
+        using Wire client = await Wire.ConnectAsync(_server.Port);
+        string reply = await client.AskAsync("EVAL repeat(redis.call)('incr','n')until(false) 0");
 
         Assert.EndsWith("(Redis:MaxCommandTime)", reply, StringComparison.Ordinal);
         await load.WaitForJobsAsync(100);

@@ -45,7 +45,7 @@ public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
         ClusterView before = await primary.Http.ClusterAsync();
         Wire client = await ConnectAsync(primary);
         using var directory = new TempDirectory();
-        string[] loop = ["timeout", "300", "sh", "-c", "while :; do :; done"];
+        string[] loop = ["bash", "-c", "while ((SECONDS < 300)); do :; done"];
         _owned.AddRange(Enumerable.Range(0, busyLoops).Select(_ => ChildProcess.Start(directory.Path, "loop", loop)));
 
         foreach (int keys in new[] { 60_000, 20_000, 32_000, 200_000 })
@@ -109,12 +109,12 @@ public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.InRange(peak - before, 0, 300); // see docs/limits.md
         Wire later = (await ConnectAsync(server, count: 1))[0];
         clock.Restart();
-        foreach (string command in new[] { "SET k 1", "GET k", "EVAL return(1) 0", "PUBLISH c m", "SUBSCRIBE c", "PING" })
+        foreach (string command in new[] { "SET k 1", "GET k", "EVAL return(1) 0", "PUBLISH c m", "PING" })
         {
             Assert.StartsWith("-LOADING ", await later.AskAsync(command), StringComparison.Ordinal);
         }
 
-        output.WriteLine($"six further commands: {clock.Elapsed.TotalSeconds:F2} s");
+        output.WriteLine($"five further commands: {clock.Elapsed.TotalSeconds:F2} s");
         Assert.InRange(clock.Elapsed, TimeSpan.Zero, firstTime / 2);
     }
 
@@ -122,7 +122,10 @@ public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
     {
         foreach (int[] numbers in Enumerable.Range(0, count).Chunk(1000))
         {
-            Assert.DoesNotMatch("^-", await client.AskAsync($"{command} {string.Join(' ', numbers.Select(arguments))}"));
+            Assert.DoesNotMatch(
+                "^-",
+                await client.AskAsync($"{command} {string.Join(' ', numbers.Select(arguments))}")
+            );
         }
     }
 

@@ -149,5 +149,6 @@ public sealed record NodeSettings
     /// Returns the <em>allowance</em> of a batch: the additional time that a healthy store may need to append or to
     /// apply it. That is one <see cref="ReplyTimeout"/> for each full 4 MiB, and one for each 16,384 entries.
     /// </summary>
-    internal TimeSpan AllowanceFor(Batch batch) => ReplyTimeout * ((batch.CountBytes() >> 22) + (batch.Entries.Length >> 14));
+    internal TimeSpan AllowanceFor(Batch batch) =>
+        ReplyTimeout * ((batch.CountBytes() >> 22) + (batch.Entries.Length >> 14));
 }

@@ -71,7 +71,8 @@ internal sealed partial class ChildProcess : IDisposable
     /// <summary>Returns a field of <c>/proc/PID/status</c> in MiB, such as <c>VmRSS</c> or <c>VmHWM</c>.</summary>
     public long MemoryMiB(string field)
     {
-        string line = File.ReadLines($"/proc/{Id}/status").Single(each => each.StartsWith(field, StringComparison.Ordinal));
+        string line = File.ReadLines($"/proc/{Id}/status")
+            .Single(each => each.StartsWith(field, StringComparison.Ordinal));
         return long.Parse(line[(field.Length + 1)..^2], CultureInfo.InvariantCulture) / 1024;
     }
 

@@ -43,7 +43,10 @@ internal sealed class PlainClients : IAsyncDisposable
     /// <summary>Waits until each client has done further steps. Fails if a client has failed.</summary>
     public async Task WaitForStepsAsync(ProcessCluster cluster)
     {
-        Dictionary<string, int> goals = _sent.ToDictionary(static kind => kind.Key, static kind => kind.Value + StepsInARow);
+        Dictionary<string, int> goals = _sent.ToDictionary(
+            static kind => kind.Key,
+            static kind => kind.Value + StepsInARow
+        );
         await Eventually.TrueAsync(
             () =>
                 _loops.Exists(static loop => loop.IsCompleted)
@@ -138,7 +141,9 @@ internal sealed class PlainClients : IAsyncDisposable
     {
         Wire wire = await ConnectAsync();
         _sent[kind] = 0;
-        _loops.Add(NumberedKey.EachAsync(StepsPerSecond, () => StepAsync(_sent, kind, n => step(wire, n)), _stop.Token));
+        _loops.Add(
+            NumberedKey.EachAsync(StepsPerSecond, () => StepAsync(_sent, kind, n => step(wire, n)), _stop.Token)
+        );
     }
 
     private async Task ListenAsync(string kind, string subscribe, Func<int, string> message)
