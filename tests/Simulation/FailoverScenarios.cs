@@ -54,6 +54,36 @@ internal static class FailoverScenarios
         return programs;
     }
 
+    /// <summary>Pauses the gateway while both masters are replaced, so that no backlog covers its position.</summary>
+    public static SimPrograms RunTwoFailoversDuringPause(int seed)
+    {
+        SimCluster cluster = StartCluster(seed);
+        SimNode[] masters = [.. cluster.Masters];
+        SimNode other = cluster.Nodes.Except(masters).First();
+        var programs = new SimPrograms(cluster.Gateway.Pump);
+        cluster.Gateway.Start();
+        cluster.RunFor(Second);
+        programs.Start(cluster.Gateway.Store!, cluster.Gateway.Scheduler, cluster.Gateway.Clock);
+        programs.Start(other.Node!, other.Scheduler, other.Clock);
+        cluster.RunFor(Second);
+
+        cluster.Gateway.Scheduler.Pause();
+        cluster.RunFor(3 * Second);
+        foreach (SimNode master in masters)
+        {
+            cluster.Kill(master, Second);
+            cluster.RunFor(6 * Second);
+            cluster.RequireTwoMasters();
+        }
+
+        cluster.Gateway.Scheduler.Resume();
+        cluster.RunFor(5 * Second);
+        programs.IsStopped = true;
+        cluster.RunFor(2 * Second);
+        programs.Check();
+        return programs;
+    }
+
     /// <summary>Runs programs at the gateway and at two nodes under random faults. Each new process gets its own.</summary>
     public static SimPrograms RunRandomFaults(int seed)
     {

@@ -10,6 +10,10 @@ public sealed class FailoverTests
     public void A_single_fault_is_only_a_pause(int from, int to) =>
         Seeds.Run(from, to, static seed => Assert.True(FailoverScenarios.RunSingleFault(seed).ReceivedMessages > 1000));
 
+    [Fact]
+    public void A_subscriber_whose_messages_no_master_has_is_disconnected() =>
+        Assert.NotEqual(0, FailoverScenarios.RunTwoFailoversDuringPause(seed: 0).Disconnects);
+
     [Theory]
     [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
     public void Under_random_faults_no_message_is_missed_silently_and_no_old_write_overtakes(int from, int to)

@@ -82,8 +82,8 @@ internal static class Mutation
             "CommandsRepeatTwice" or "QuerySkipsLease" => () => new SimCluster(seed).RunCommands(faults),
             "CommandsDoNotWait" or "MessagesNotReplicated" or "LostScriptFails" => () =>
                 FailoverScenarios.RunSingleFault(seed),
-            "GapIgnored" or "PollRepeatsMessages" or "LateWriteOvertakes" => () =>
-                FailoverScenarios.RunRandomFaults(seed),
+            "GapIgnored" => () => FailoverScenarios.RunTwoFailoversDuringPause(seed),
+            "PollRepeatsMessages" or "LateWriteOvertakes" => () => FailoverScenarios.RunRandomFaults(seed),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(faults),
             _ => () => RunLoad(name, seed, faults),
         };

@@ -20,8 +20,8 @@ internal sealed class SimPrograms(Pump pump)
     private const int MaxPauseMilliseconds = 150;
     private const int LongReplyBytes = 6000;
 
-    // The timeout of the client that closes its connection. The port's rule begins at WaitTimes.Delayed.
-    private static readonly TimeSpan ClientTimeout = 1.2 * WaitTimes.Delayed;
+    // The timeouts of the client that closes its connection. Only after the second one is its write dropped.
+    private static readonly TimeSpan[] ClientTimeouts = [0.4 * WaitTimes.Delayed, 1.2 * WaitTimes.Delayed];
 
     private readonly List<Publisher> _publishers = [];
     private readonly List<Subscriber> _subscribers = [];
@@ -203,7 +203,7 @@ internal sealed class SimPrograms(Pump pump)
         for (int number = 1; !IsStopped; number++)
         {
             Task<string[]> writing = client.SendAsync($"GETSET {key} n-{number}");
-            await writing.WaitAsync(ClientTimeout, process.Clock).IgnoreFailure();
+            await writing.WaitAsync(pump.Pick(ClientTimeouts), process.Clock).IgnoreFailure();
             if (!writing.IsCompleted)
             {
                 client.Gone.Cancel();

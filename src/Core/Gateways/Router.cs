@@ -169,7 +169,7 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
         {
             Eject(link, result.Error ?? "it serves no data now");
         }
-        else if (link.Responder.Id.IncarnationId != previous)
+        else if (link.Responder.Id.IncarnationId != previous && !request.IsForPrimary)
         {
             LogPolling(link.Name);
         }

@@ -6,7 +6,7 @@ namespace Diststore.Gateway.Settings;
 
 /// <summary>The command line of <c>diststore-gateway</c>.</summary>
 internal sealed class GatewayCommand()
-    : DaemonCommand("diststore-gateway", "Serves the HTTP API of a cluster and forwards requests to its nodes.")
+    : DaemonCommand("diststore-gateway", "Serves HTTP and Redis clients, and forwards their requests to the nodes.")
 {
     /// <summary>Reads the settings, the configuration for logging, and a warning about exposed secrets.</summary>
     /// <exception cref="ConfigurationException">An argument or a setting is unknown or invalid.</exception>

@@ -9,6 +9,8 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class RequeueClock(NodeContext context, PrimaryRole primary)
 {
+    private const PrimaryProblems LimitsOfSomeWrites = PrimaryProblems.QuotaReached | PrimaryProblems.IdempotencyFull;
+
     // A longer time between two readings was a pause of this process, or a wait for the write loop.
     private static readonly TimeSpan MaxStep = 2 * ExpirySweep.Period;
 
@@ -27,7 +29,7 @@ internal sealed class RequeueClock(NodeContext context, PrimaryRole primary)
         TimeSpan step = context.TimeSince(_readAt) - (largeWriteTime - _largeWriteTime);
         _readAt = context.Timestamp;
         _largeWriteTime = largeWriteTime;
-        if ((primary.Problems & ~PrimaryProblems.QuotaReached) == PrimaryProblems.None)
+        if ((primary.Problems & ~LimitsOfSomeWrites) == PrimaryProblems.None)
         {
             _acceptingTime += step < MaxStep ? step : MaxStep;
         }

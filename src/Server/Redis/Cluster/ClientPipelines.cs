@@ -32,7 +32,8 @@ internal sealed class ClientPipelines(
     // clients.
     private static readonly TimeSpan SlowCommandTime = TimeSpan.FromMilliseconds(5);
 
-    private volatile Task<PipelineOutcome>? _lastWrite; // null if it is over, and cannot take effect later
+    private volatile Task<PipelineOutcome>? _writing; // the write under way
+    private volatile Task _fencing = Task.CompletedTask; // of the last write that has ended in doubt
     private long _lastWriteBegan; // a timestamp; volatile
     private TimeSpan _writeCost;
     private bool _isAbandoned; // interlocked
@@ -63,19 +64,12 @@ internal sealed class ClientPipelines(
             return await (isLarge ? queries.SendLargeAsync(pipeline[0], wait) : queries.SendAsync(pipeline, wait));
         }
 
-        // Otherwise an earlier write of this client could overwrite this one.
-        bool isInOrder =
-            await wait.UntilAsync(SettleAsync(_lastWrite)) && await wait.UntilAsync(client.Group.AbandonedWrites);
-        if (!isInOrder)
-        {
-            return PipelineOutcome.NotDone(wait);
-        }
-
         Volatile.Write(ref _lastWriteBegan, wait.Began);
-        Task<PipelineOutcome> writing = writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge);
-        _lastWrite = writing;
+        Task<PipelineOutcome> writing = WriteInOrderAsync(pipeline, wait, isLarge);
+        _writing = writing;
         PipelineOutcome outcome = await writing;
-        _lastWrite = outcome.Fencing is null ? null : writing;
+        _fencing = outcome.Fencing ?? _fencing;
+        _writing = null;
 
         // The cost of a large command is not remembered, because the primary pauses instead.
         _writeCost = outcome.Result is { } result && !isLarge ? CostOf(result) : _writeCost;
@@ -94,14 +88,10 @@ internal sealed class ClientPipelines(
     /// <summary>Called as soon as the connection has closed, because its client may write elsewhere at once.</summary>
     public void OnClosed()
     {
-        if (_lastWrite is not { } write)
-        {
-            return;
-        }
-
+        Task settled = SettleAsync();
+        client.Group.AddAbandonedWrite(settled);
         bool isDelayed = cluster.Time.GetElapsedTime(Volatile.Read(ref _lastWriteBegan)) >= WaitTimes.Delayed;
-        bool mayLandLate = write.IsCompleted ? !SettleAsync(write).IsCompleted : isDelayed;
-        if (mayLandLate)
+        if (isDelayed && !settled.IsCompleted)
         {
             Abandon();
         }
@@ -118,21 +108,31 @@ internal sealed class ClientPipelines(
         return IsAbandoned || (isDelayed && Blocked?.HasEnded == true);
     }
 
-    // Completes when a write has taken effect, or never will.
-    private static async Task SettleAsync(Task<PipelineOutcome>? write)
-    {
-        if (write is not null && (await write).Fencing is { } fencing)
-        {
-            await fencing;
-        }
-    }
-
     // Returns the time of the pipeline's slow commands.
     private static TimeSpan CostOf(PipelineResult pipeline) =>
         pipeline
             .Results.Select(static result => result.Time)
             .Where(static time => time > SlowCommandTime)
             .Aggregate(TimeSpan.Zero, static (sum, time) => sum + time);
+
+    // Waits for the earlier writes first. Otherwise one of them could overwrite this one.
+    private async Task<PipelineOutcome> WriteInOrderAsync(Command[] pipeline, CommandWait wait, bool isLarge)
+    {
+        Task groupWrites = client.Group.AbandonedWrites; // later, it could include this write
+        if (!await wait.UntilAsync(_fencing) || !await wait.UntilAsync(groupWrites))
+        {
+            return PipelineOutcome.NotDone(wait);
+        }
+
+        return await writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge);
+    }
+
+    // Completes when each write so far has taken effect, or never will.
+    private async Task SettleAsync()
+    {
+        Task? fencing = _writing is { } writing ? (await writing).Fencing : null;
+        await (fencing ?? _fencing);
+    }
 
     private void Abandon()
     {
@@ -141,10 +141,10 @@ internal sealed class ClientPipelines(
             return;
         }
 
-        client.Group.AddAbandonedWrite(SettleAsync(_lastWrite));
+        client.Group.AddAbandonedWrite(SettleAsync());
 
-        // Workers often leave a blocking command, and lose nothing by that.
-        if (Blocked is null)
+        // Workers often leave a blocking command or a read, and lose nothing by that.
+        if (Blocked is null && _writing is not null)
         {
             client.OnFailure();
         }

@@ -64,7 +64,8 @@ internal sealed class ClusterCalls
     public OutageMonitor Reads { get; }
 
     /// <summary>True if the health checks of clients must fail, so that they go to another process.</summary>
-    public bool HasLostPrimary => Store.IsIsolated || Store.TimeWithoutPrimary >= Times.FailoverTimeout;
+    public bool HasLostPrimary =>
+        Store.IsIsolated || Store.TimeWithoutPrimary >= Times.FailoverTimeout || Reads.HasTimedOut;
 
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop)
