@@ -68,11 +68,11 @@ internal static class FailoverScenarios
         cluster.RunFor(Second);
 
         cluster.Gateway.Scheduler.Pause();
-        cluster.RunFor(3 * Second);
+        cluster.RunFor(2 * Second);
         foreach (SimNode master in masters)
         {
             cluster.Kill(master, Second);
-            cluster.RunFor(6 * Second);
+            cluster.RunFor(4 * Second);
             cluster.RequireTwoMasters();
         }
 

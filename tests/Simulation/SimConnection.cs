@@ -120,7 +120,7 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
             port.SlowUntil = pump.Now;
         }
 
-        // A pipeline that fails drops the waiting acks of other connections too.
+        // A slow pipeline delays the waiting acks of other connections too.
         request.Resolved = port.SlowUntil < began ? (began, pump.Now) : null;
     }
 

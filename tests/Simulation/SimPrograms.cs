@@ -53,7 +53,8 @@ internal sealed class SimPrograms(Pump pump)
             clock
         );
         _processes++;
-        scheduler.Post(() => SubscribeAsync(process));
+        scheduler.Post(() => SubscribeAsync(process, wantsEvents: true));
+        scheduler.Post(() => SubscribeAsync(process, wantsEvents: false));
         scheduler.Post(() => OverwriteAsync(process));
         foreach (string kind in (string[])["publish", "script", "event"])
         {
@@ -78,7 +79,10 @@ internal sealed class SimPrograms(Pump pump)
     {
         foreach (Subscriber subscriber in _subscribers)
         {
-            _publishers.ForEach(publisher => Check(subscriber, publisher));
+            foreach (Publisher publisher in _publishers.Where(each => subscriber.WantsEvents || !each.SendsEvents))
+            {
+                Check(subscriber, publisher);
+            }
         }
 
         foreach (Queue queue in _queues)
@@ -146,13 +150,13 @@ internal sealed class SimPrograms(Pump pump)
         return error;
     }
 
-    private async Task SubscribeAsync(Process process)
+    private async Task SubscribeAsync(Process process, bool wantsEvents)
     {
         while (!IsStopped)
         {
             var client = new SimClient(process.Services);
-            await client.SendAsync("SUBSCRIBE news __keyevent@0__:set");
-            var subscriber = new Subscriber(process, client, pump.Now);
+            await client.SendAsync(wantsEvents ? "SUBSCRIBE news __keyevent@0__:set" : "SUBSCRIBE news");
+            var subscriber = new Subscriber(process, client, pump.Now, wantsEvents);
             _subscribers.Add(subscriber);
             while (!client.IsDisconnected)
             {
@@ -168,7 +172,7 @@ internal sealed class SimPrograms(Pump pump)
     private async Task PublishAsync(Process process, string kind)
     {
         var client = new SimClient(process.Services);
-        var publisher = new Publisher($"{process.Name}-{kind}");
+        var publisher = new Publisher($"{process.Name}-{kind}", SendsEvents: kind == "event");
         _publishers.Add(publisher);
         for (int number = 0; !IsStopped; number++)
         {
@@ -285,7 +289,7 @@ internal sealed class SimPrograms(Pump pump)
 
     private sealed record Process(string Name, RedisServices Services, SimScheduler Scheduler, SimClock Clock);
 
-    private sealed record Publisher(string Name)
+    private sealed record Publisher(string Name, bool SendsEvents)
     {
         public List<(int Number, long SentAt)> Acknowledged { get; } = [];
 
@@ -293,7 +297,7 @@ internal sealed class SimPrograms(Pump pump)
     }
 
     // Since is the virtual time of its confirmation.
-    private sealed record Subscriber(Process Process, SimClient Client, long Since)
+    private sealed record Subscriber(Process Process, SimClient Client, long Since, bool WantsEvents)
     {
         /// <summary>The lines of its pushes.</summary>
         public List<string> Received { get; } = [];

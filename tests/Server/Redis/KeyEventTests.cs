@@ -253,12 +253,13 @@ public sealed class KeyEventTests
         {
             OnExchange = async request =>
             {
+                if (request.Kind == MessageRequestKind.Poll)
+                {
+                    Volatile.Write(ref wantsEvents, request.WantsEvents);
+                }
+
                 MessageReply reply = await node.CallBrokerAsync(request);
                 Array.ForEach(reply.Messages ?? [], arrived.Enqueue);
-                Volatile.Write(
-                    ref wantsEvents,
-                    request.Kind == MessageRequestKind.Poll ? request.WantsEvents : wantsEvents
-                );
                 return reply;
             },
         });

@@ -79,7 +79,7 @@ internal sealed class PopAcknowledger
         await _sendingAcks.NextAsync();
     }
 
-    // A pipeline waits for the cluster like that of a client. If it fails nevertheless, the primary requeues the pops.
+    // Goes on through an outage of any length. If the process stops first, the primary requeues the pops.
     private async Task<bool> SendAsync(ConcurrentQueue<Command> waiting)
     {
         await Task.Delay(WaitTimes.PopCheckPeriod, _cluster.Time);
@@ -87,14 +87,21 @@ internal sealed class PopAcknowledger
         {
             Command[] pipeline = [.. waiting.Take(Math.Min(left, MaxPerPipeline))];
             PipelineOutcome outcome = await _sender.SendAsync(pipeline, _sender.BeginWrite(client: null));
-            if (outcome.Result is not { } result)
+            if (outcome.Result is { } result)
+            {
+                Array.ForEach(result.Results, reply => waiting.TryDequeue(out _));
+                left -= result.Results.Length;
+            }
+            else if (_cluster.HasStopped)
             {
                 waiting.Clear();
                 return false;
             }
-
-            Array.ForEach(result.Results, reply => waiting.TryDequeue(out _));
-            left -= result.Results.Length;
+            else
+            {
+                await Task.Delay(WaitTimes.RetryPause, _cluster.Time);
+                await _sender.Outages.Recovery;
+            }
         }
 
         return true;
