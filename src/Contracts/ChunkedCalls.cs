@@ -78,7 +78,7 @@ public sealed class ChunkedCalls(Serializer serializer, TimeProvider time)
     /// <param name="chunk">The chunk.</param>
     /// <param name="handle">Returns the reply to a complete request. It runs on the thread pool.</param>
     /// <exception cref="NodeNotFoundException">There is no room for the request, and nothing was done.</exception>
-    public async Task<Chunk> ExchangeAsync(Chunk chunk, Func<object, Task<object?>> handle)
+    public async Task<Chunk> ExchangeAsync(Chunk chunk, Func<object, Task<object>> handle)
     {
         if (chunk.IsFirst)
         {

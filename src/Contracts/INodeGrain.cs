@@ -19,8 +19,8 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// serve the key. It is also null if it would make the response exceed <see cref="BatchLimits.MaxResponseBytes"/>,
     /// unless it is the first result. Found entries have an <see cref="Origin"/>, so that a gateway can cache them.
     /// </summary>
-    [Alias("TryGetMany")]
-    Task<ReadResult?[]> TryGetManyAsync(string[] keys);
+    [Alias("FindManyLocally")]
+    Task<ReadResult?[]> FindManyLocallyAsync(string[] keys);
 
     /// <summary>
     /// Returns changed keys to a gateway with a local cache; <see langword="null"/> if the node serves no data now.
@@ -31,7 +31,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>Fetches pub/sub messages from the primary, or waits for their delivery.</summary>
     [Alias("CallBroker")]
-    Task<MessageReply> CallBrokerAsync(MessageRequest request);
+    Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request);
 
     /// <summary>Reads one key, from other nodes if necessary.</summary>
     [Alias("Get")]
@@ -42,20 +42,20 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// fewer results than keys: it ends after a key that cannot be read, or when the values reach about
     /// <see cref="BatchLimits.MaxResponseBytes"/>.
     /// </summary>
-    [Alias("GetMany")]
-    Task<ReadResult[]> GetManyAsync(MultiGetRequest query);
+    [Alias("ReadFirst")]
+    Task<ReadResult[]> ReadFirstAsync(MultiGetRequest query);
 
     /// <summary>Reads keys in one snapshot of the primary.</summary>
-    [Alias("GetSnapshot")]
-    Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query);
+    [Alias("ReadSnapshot")]
+    Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query);
 
     /// <summary>Runs a transaction on the masters. The node forwards a cancellation to the primary.</summary>
     [Alias("Write")]
-    Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default);
+    Task<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default);
 
     /// <summary>Evaluates commands that cannot write.</summary>
     [Alias("Query")]
-    Task<QueryResult> QueryAsync(CommandRequest request);
+    Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request);
 
     /// <summary>
     /// Exchanges a chunk of a large command, see <see cref="ChunkedCalls"/>. The request is a
@@ -70,15 +70,15 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>Reads the change feed. Waits a while for the first change.</summary>
     [Alias("ReadChanges")]
-    Task<ChangesResult> ReadChangesAsync(ChangesQuery query);
+    Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query);
 
     /// <summary>Lists keys in order.</summary>
     [Alias("List")]
-    Task<ListResult> ListAsync(ListQuery query);
+    Task<Reply<ListResult>> ListAsync(ListQuery query);
 
     /// <summary>Starts a backup on a master.</summary>
-    [Alias("StartBackupOfAMaster"), OperatorCall]
-    Task<BackupStart> StartBackupOfAMasterAsync();
+    [Alias("StartBackup"), OperatorCall]
+    Task<Reply<Guid>> StartBackupAsync();
 
     /// <summary>Returns the cluster's status, as this node sees it.</summary>
     [Alias("GetStatus")]
@@ -118,9 +118,9 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task ReportAsync(OperatorRequest request);
 }
 
-/// <summary>A node or a relay, as the target of <see cref="ITransport.CallInChunksAsync"/>.</summary>
-[Alias("diststore.IChunkedPeer")]
-public interface IChunkedPeer : IGrainWithStringKey, IPeer
+/// <summary>A node or a relay, with all calls of a <see cref="NodeApi"/>.</summary>
+[Alias("diststore.INodeApiGrain")]
+public interface INodeApiGrain : IGrainWithStringKey, IPeer, IPrimary, IReplica, ISyncSource, INamedNode
 {
     /// <summary>Exchanges a chunk of a call, see <see cref="ChunkedCalls"/>.</summary>
     [Alias("ExchangeChunk"), ResponseTimeout(CallTimeouts.Limit)]
@@ -129,7 +129,7 @@ public interface IChunkedPeer : IGrainWithStringKey, IPeer
 
 /// <summary>The grain of a node, as other nodes and the registry call it. Gateways may not call it.</summary>
 [Alias("diststore.IPeerGrain")]
-public interface IPeerGrain : IChunkedPeer
+public interface IPeerGrain : INodeApiGrain
 {
     /// <summary>Adds the caller's new events to this node's event log.</summary>
     [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
@@ -147,4 +147,4 @@ public interface IPeerGrain : IChunkedPeer
 /// Forwards calls to a node through a relay. The grain key contains the names of the relay and of the called node.
 /// </summary>
 [Alias("diststore.IRelayGrain")]
-public interface IRelayGrain : IChunkedPeer;
+public interface IRelayGrain : INodeApiGrain;

@@ -33,7 +33,7 @@ internal sealed class CallLimiters(TimeProvider time)
         new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, OnThreadPool);
 
     /// <summary>Runs a write within the limit, or refuses it as busy.</summary>
-    public async ValueTask<WriteResult> WriteAsync(PrimaryRequest request, Func<ValueTask<WriteResult>> write)
+    public async ValueTask<WriteResult> WriteAsync(WriteRequest request, Func<ValueTask<WriteResult>> write)
     {
         int bytes = WriteForwardingLimiter.BytesOf(request);
         if (!await _writes.AcquireAsync(bytes))

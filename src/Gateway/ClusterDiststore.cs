@@ -47,7 +47,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         _serializer = serializer;
         _time = time;
         _localCache = cache.Cache;
-        _cachedReads = new CachedReads(cache.Cache, cache.Name, cache.MaxStaleness, time, FetchAsync, FetchManyAsync);
+        _cachedReads = new CachedReads(cache.Cache, cache.Name, cache.MaxStaleness, time, FetchAsync, FetchFirstAsync);
         _batchedReads = new(FetchBatchAsync, CallLimiters.TooManyReads, CallLimiters.MaxReadWait, time);
         _snapshots = new SnapshotBatcher(FetchSnapshotAsync, cache.Name, GatewayTimeouts.Call, time);
     }
@@ -87,15 +87,14 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
         if (query.Options.IsStrong && query.Keys.Length > 0)
         {
-            SnapshotReply reply = await _snapshots.ReadAsync(query.Keys);
-            return MultiGetResult.Of(reply, reply.Node, query.Keys.Length, _nodes.Availability);
+            return MultiGetResult.Of(await _snapshots.ReadAsync(query.Keys), query.Keys.Length);
         }
 
-        return await _cachedReads.GetManyAsync(query);
+        return await _cachedReads.ReadManyAsync(query);
     }
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default)
+    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {
         return _limiters.WriteAsync(request, WriteAndCacheAsync);
 
@@ -107,7 +106,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
             return result;
         }
 
-        async Task<WriteResult> SendAsync(INodeGrain node, PrimaryRequest attempt)
+        async Task<WriteResult> SendAsync(INodeGrain node, WriteRequest attempt)
         {
             try
             {
@@ -124,15 +123,16 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     }
 
     /// <inheritdoc/>
-    public async ValueTask<QueryResult> QueryAsync(CommandRequest request)
+    public async ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
     {
         // A slow query must not get its node ejected, so it has the longer timeout.
-        CallResult<QueryResult> call = await _router.ReadAsync(
+        var call = await _router.ReadAsync(
             Destination.Primary,
-            node => request.IsLarge ? CallInChunksAsync<QueryResult>(node, request) : node.QueryAsync(request),
+            node =>
+                request.IsLarge ? CallInChunksAsync<Reply<PipelineResult[]>>(node, request) : node.QueryAsync(request),
             timeout: request.IsLarge ? CallTimeouts.LargeCommand : GatewayTimeouts.Call
         );
-        return call.Reply ?? new QueryResult(Pipelines: null, _router.NoAnswerReason);
+        return call.Reply ?? Refusal.Unavailable(_router.NoAnswerReason);
     }
 
     /// <inheritdoc/>
@@ -157,29 +157,17 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     }
 
     /// <inheritdoc/>
-    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
-    {
-        CallResult<ListResult> call = await _router.ReadAsync(
-            Destination.Primary,
-            node => node.ListAsync(query),
-            isFinal: static page => page.IsAvailable || page.IsBusy
-        );
-        return call.Reply ?? ListResult.Unavailable(node: "", _router.NoAnswerReason);
-    }
+    public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
+        _router.AskAsync(Destination.Primary, node => node.ListAsync(query));
 
     /// <inheritdoc/>
-    public async ValueTask<ChangesResult> ReadChangesAsync(
+    public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
     )
     {
         ChangesQuery limited = query with { Wait = LimitLongPollWait(query.Wait) };
-        CallResult<ChangesResult> call = await _router.ReadAsync(
-            Destination.Primary,
-            node => node.ReadChangesAsync(limited),
-            isFinal: static page => page.Outcome != ChangesOutcome.Unavailable
-        );
-        return call.Reply ?? new(ChangesOutcome.Unavailable, Entries: [], Node: "", _router.NoAnswerReason);
+        return _router.AskAsync(Destination.Primary, node => node.ReadChangesAsync(limited));
     }
 
     /// <inheritdoc/>
@@ -195,15 +183,8 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     ) => _router.PollInvalidationsAsync(request, node => node.GetGatewayInvalidationsAsync(request), timeout);
 
     /// <inheritdoc/>
-    public async ValueTask<MessageReply> CallBrokerAsync(MessageRequest request)
-    {
-        CallResult<MessageReply> call = await _router.ReadAsync(
-            Destination.Primary,
-            node => node.CallBrokerAsync(request),
-            isFinal: static reply => reply.Outcome != MessageOutcome.Unavailable
-        );
-        return call.Reply ?? new MessageReply(MessageOutcome.Unavailable);
-    }
+    public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
+        _router.AskAsync(Destination.Primary, node => node.CallBrokerAsync(request));
 
     private static TimeSpan LimitLongPollWait(TimeSpan wait) => wait < MaxLongPollWait ? wait : MaxLongPollWait;
 
@@ -221,7 +202,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
     private async Task<ReadResult?[]> FetchBatchAsync(string[] keys)
     {
-        var call = await _router.ReadAsync(Destination.AnyNode, node => node.TryGetManyAsync(keys));
+        var call = await _router.ReadAsync(Destination.AnyNode, node => node.FindManyLocallyAsync(keys));
         return call.Reply ?? [.. Enumerable.Repeat(UnansweredRead, keys.Length)];
     }
 
@@ -241,7 +222,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     }
 
     // Returns results in the order of the keys. They may cover only the first few keys, but at least one.
-    private Task<ReadResult[]> FetchManyAsync(MultiGetRequest query)
+    private Task<ReadResult[]> FetchFirstAsync(MultiGetRequest query)
     {
         return _limiters.Reads.RunAsync(ReadAsync, static () => [CallLimiters.TooManyReads]);
 
@@ -249,22 +230,15 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         {
             CallResult<ReadResult[]> call = await _router.ReadAsync(
                 Destination.AnyNode,
-                node => node.GetManyAsync(query),
+                node => node.ReadFirstAsync(query),
                 isFinal: static reads => reads is [{ Outcome: not ReadOutcome.Unavailable }, ..]
             );
             return call.Reply is { Length: > 0 } results ? results : [UnansweredRead];
         }
     }
 
-    private async Task<SnapshotReply> FetchSnapshotAsync(string[] keys)
-    {
-        CallResult<SnapshotReply> call = await _router.ReadAsync(
-            Destination.Primary,
-            node => node.GetSnapshotAsync(new MultiGetRequest(keys)),
-            isFinal: static reply => reply.Status != SnapshotStatus.Unknown
-        );
-        return call.Reply ?? SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, "");
-    }
+    private Task<Reply<Entry?[]>> FetchSnapshotAsync(string[] keys) =>
+        _router.AskAsync(Destination.Primary, node => node.ReadSnapshotAsync(new MultiGetRequest(keys))).AsTask();
 
     private Task<TResult> CallInChunksAsync<TResult>(INodeGrain node, CommandRequest request) =>
         ChunkedCalls.CallAsync<TResult>(_serializer, node.ExchangeCommandChunkAsync, request);

@@ -65,31 +65,20 @@ internal sealed partial class OperatorCalls(
     ) => router.ToWriteResult(await SendOnceAsync(node, grain => grain.DeleteLocalAsync(key)));
 
     /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(
+    public async ValueTask<Reply<KeysResult>> GetKeysAsync(
         string? node,
         string? after,
         CancellationToken cancellationToken = default
     )
     {
-        CallResult<KeysResult> call = await ReadAsync(
-            node,
-            grain => grain.GetKeysAsync(after),
-            isFinal: static page => page.Outcome == KeysOutcome.Page
-        );
-        var failure = call.Outcome == CallOutcome.NoSuchNode ? KeysOutcome.UnknownNode : KeysOutcome.Unavailable;
-        return call.Reply ?? new KeysResult(failure, Keys: [], Next: null, Node: "", ReasonOf(call.Outcome, node));
+        var call = await ReadAsync(node, grain => grain.GetKeysAsync(after), isFinal: static page => !page.IsRefused);
+        RefusalCode code = call.Outcome == CallOutcome.NoSuchNode ? RefusalCode.UnknownNode : RefusalCode.Unavailable;
+        return call.Reply ?? new Refusal(code, ReasonOf(call.Outcome, node));
     }
 
     /// <inheritdoc/>
-    public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default)
-    {
-        CallResult<BackupStart> call = await router.ReadAsync(
-            Destination.AnyNode,
-            static grain => grain.StartBackupOfAMasterAsync(),
-            isFinal: static start => start.Outcome != BackupOutcome.Unavailable
-        );
-        return call.Reply ?? new BackupStart(BackupOutcome.Unavailable, Node: "", Id: Guid.Empty);
-    }
+    public ValueTask<Reply<Guid>> StartBackupAsync(CancellationToken cancellationToken = default) =>
+        router.AskAsync(Destination.AnyNode, static grain => grain.StartBackupAsync());
 
     /// <inheritdoc/>
     public async ValueTask<BackupPart> ReadBackupAsync(
@@ -143,7 +132,7 @@ internal sealed partial class OperatorCalls(
     /// <inheritdoc/>
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default) =>
         node is null
-            ? new RoleResult(RoleOutcome.Refused, Node: "", "a gateway has no role; name the node with ?node=NAME")
+            ? RoleResult.Refused(RefusalCode.NotAllowed, "a gateway has no role; name the node with ?node=NAME")
             : await ChangeRoleAsync(node, static grain => grain.StepDownAsync());
 
     /// <inheritdoc/>
@@ -194,9 +183,9 @@ internal sealed partial class OperatorCalls(
         return call.Outcome switch
         {
             CallOutcome.Replied => call.Reply!,
-            CallOutcome.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, Node: ""),
-            CallOutcome.NoReply => new RoleResult(RoleOutcome.Unavailable, Node: "", NoReplyReason),
-            _ => new RoleResult(RoleOutcome.Unavailable, Node: "", router.NoAnswerReason),
+            CallOutcome.NoSuchNode => RoleResult.Refused(RefusalCode.UnknownNode, ReasonOf(call.Outcome, node)),
+            CallOutcome.NoReply => new RoleResult(Doubt: NoReplyReason),
+            _ => new RoleResult(Doubt: router.NoAnswerReason),
         };
     }
 

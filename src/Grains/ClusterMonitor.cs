@@ -107,7 +107,7 @@ internal sealed partial class ClusterMonitor(
     /// <summary>Returns the statistics of this node, and of the gateways that report to it.</summary>
     public async Task<NodeStats> ReadOwnAsync(bool withHotKeys)
     {
-        PingReply state = await self.PingAsync(write: false);
+        PingReply state = await self.Api.Peer.PingAsync(write: false);
         ProcessStats stats = requestStats.Read(withHotKeys) with { Name = self.Name };
         GatewayReport[] reports = Gateways.Recent;
         IEnumerable<GatewayReport> gateways = withHotKeys

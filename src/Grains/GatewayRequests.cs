@@ -81,7 +81,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     /// Returns the refusal of a checked request that is too large for this node, or null. The gateway may have a higher
     /// limit. An exception would make it avoid this node.
     /// </summary>
-    public WriteResult? RefusalIfTooLarge(PrimaryRequest request, string node)
+    public WriteResult? RefusalIfTooLarge(WriteRequest request, string node)
     {
         bool isTooLarge = request is Transaction transaction
             ? transaction.Operations.Any(write => write.Value?.Length > maxValueBytes)
@@ -97,7 +97,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             : null;
     }
 
-    private static int MaxArgumentBytes(PrimaryRequest request) =>
+    private static int MaxArgumentBytes(WriteRequest request) =>
         request is CommandRequest { IsLarge: true } ? Command.MaxLargeBytes : Command.MaxBytes;
 
     private static void CheckContentType(string? contentType)
@@ -112,11 +112,11 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     }
 
     /// <summary>
-    /// Checks a write, and returns it. Lowers <see cref="PrimaryRequest.MaxBytes"/> to this node's limit for values if
+    /// Checks a write, and returns it. Lowers <see cref="WriteRequest.MaxBytes"/> to this node's limit for values if
     /// necessary. The primary then enforces that limit on the values that the write produces.
     /// </summary>
     /// <exception cref="ArgumentException">The write is invalid.</exception>
-    public PrimaryRequest Check(PrimaryRequest request)
+    public WriteRequest Check(WriteRequest request)
     {
         if (request.IdempotencyToken is { } token && !IsValidIdempotencyToken(token))
         {

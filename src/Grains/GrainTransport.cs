@@ -23,7 +23,7 @@ public sealed class GrainTransport(
     Serializer serializer
 ) : ITransport
 {
-    private readonly ConcurrentDictionary<string, IPeer> _peers = new(); // one for each node seen
+    private readonly ConcurrentDictionary<string, NodeApi> _nodes = new(); // one for each node seen
 
     /// <inheritdoc/>
     public IReadOnlyList<string> Members => members.Current.Names;
@@ -33,22 +33,22 @@ public sealed class GrainTransport(
     public IRegistry Registry { get; } = grains.GetGrain<IMasterRegistryGrain>(0);
 
     /// <inheritdoc/>
-    public IPeer Peer(string node)
+    public NodeApi Node(string node)
     {
         ThrowIfNotLive(node);
-        return _peers.GetOrAdd(node, static (name, factory) => factory.GetGrain<IPeerGrain>(name), grains);
+        return _nodes.GetOrAdd(node, static (name, factory) => NodeApi.Of(factory.GetGrain<IPeerGrain>(name)), grains);
     }
 
     /// <inheritdoc/>
-    public IPeer PeerThrough(string relay, string node)
+    public NodeApi NodeThrough(string relay, string node)
     {
         ThrowIfNotLive(relay);
-        return grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
+        return NodeApi.Of(grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node)));
     }
 
     /// <inheritdoc/>
-    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) =>
-        ChunkedCalls.CallAsync<TReply>(serializer, ((IChunkedPeer)peer).ExchangeChunkAsync, request);
+    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) =>
+        ChunkedCalls.CallAsync<TReply>(serializer, ((INodeApiGrain)node.Peer).ExchangeChunkAsync, request);
 
     /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => datagrams.Multicast(datagram);

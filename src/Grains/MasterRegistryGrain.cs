@@ -1,5 +1,6 @@
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -90,10 +91,10 @@ internal sealed partial class MasterRegistryGrain(
     public Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops) =>
         _registry.LeaveAsync(epoch, master, stops);
 
-    public Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss) =>
+    public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) =>
         _registry.ForceElectionAsync(node, acceptsDataLoss);
 
-    public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) =>
+    public Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time) =>
         _registry.StartMaintenanceAsync(node, time);
 
     // Moves the registry if it has chosen another node as its host. The grain must migrate. If it only deactivated, the

@@ -32,13 +32,15 @@ internal sealed class NodeGrain(
     ClusterEvents clusterEvents,
     Serializer serializer,
     TimeProvider time
-) : Grain, INodeGrain, IPeerGrain, IStatsGrain
+) : NodeApiGrain, INodeGrain, IPeerGrain, IStatsGrain
 {
     // Separate, so that gateways cannot use up the room for the batches of the primary.
     private readonly ChunkedCalls _gatewayCalls = new(serializer, time);
     private readonly ChunkedCalls _peerCalls = new(serializer, time);
 
-    public Task<ReadResult?[]> TryGetManyAsync(string[] keys)
+    protected override NodeApi Target => node.Api;
+
+    public Task<ReadResult?[]> FindManyLocallyAsync(string[] keys)
     {
         GatewayRequests.Check(keys, BatchLimits.MaxRequests);
         return node.FindManyLocallyAsync(keys, BatchLimits.MaxResponseBytes).AsTask();
@@ -53,19 +55,19 @@ internal sealed class NodeGrain(
         return ServingNode().GetAsync(key, options).AsTask();
     }
 
-    public Task<ReadResult[]> GetManyAsync(MultiGetRequest query)
+    public Task<ReadResult[]> ReadFirstAsync(MultiGetRequest query)
     {
         GatewayRequests.Check(query.Keys, BatchLimits.MaxRequests);
-        return ServingNode().GetManyAsync(query).AsTask();
+        return ServingNode().ReadFirstAsync(query).AsTask();
     }
 
-    public Task<SnapshotReply> GetSnapshotAsync(MultiGetRequest query)
+    public Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query)
     {
         GatewayRequests.Check(query.Keys, MultiGetRequest.MaxKeys);
-        return ServingNode().GetSnapshotAsync(query);
+        return ServingNode().ReadSnapshotAsync(query);
     }
 
-    public async Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken)
+    public async Task<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken)
     {
         request = gatewayRequests.Check(request);
         WriteResult result = gatewayRequests.RefusalIfTooLarge(request, node.Name)
@@ -81,11 +83,11 @@ internal sealed class NodeGrain(
         return result;
     }
 
-    public async Task<QueryResult> QueryAsync(CommandRequest request)
+    public async Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
     {
         request = gatewayRequests.CheckQuery(request);
         return gatewayRequests.RefusalIfTooLarge(request, node.Name) is { } refusal
-            ? new QueryResult(Pipelines: null, refusal.Detail, IsTooLarge: true)
+            ? new Refusal(RefusalCode.TooLarge, refusal.Detail!)
             : await ServingNode().QueryAsync(request);
     }
 
@@ -96,37 +98,21 @@ internal sealed class NodeGrain(
                 _ => await WriteAsync((CommandRequest)request, CancellationToken.None),
             });
 
-    public Task<Chunk> ExchangeChunkAsync(Chunk chunk) =>
-        _peerCalls.ExchangeAsync(chunk, async request => request switch
-            {
-                WriteRequest write => await node.WriteOnPrimaryAsync(write),
-                CommandRequest query => await node.QueryOnPrimaryAsync(query),
-                _ => await node.ReplicateAsync((ReplicateRequest)request),
-            });
+    public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) => _peerCalls.ExchangeAsync(chunk, node.Api.CallAsync);
 
-    public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) => node.QueryOnPrimaryAsync(request);
-
-    public Task<MessageReply> CallBrokerAsync(MessageRequest request) =>
+    public Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         ServingNode().CallBrokerAsync(request).AsTask();
-
-    public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
-        node.CallBrokerOnPrimaryAsync(request);
 
     public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => ServingNode().DeleteAsync(request).AsTask();
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
-        node.DeletePrefixPageAsync(request);
+    public Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query) =>
+        ServingNode().ReadChangesAsync(query).AsTask();
 
-    public Task<ChangesResult> ReadChangesAsync(ChangesQuery query) => ServingNode().ReadChangesAsync(query).AsTask();
+    public Task<Reply<ListResult>> ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
 
-    public Task<ListResult> ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
+    public Task<Reply<Guid>> StartBackupAsync() => ServingNode().Access.StartBackupAsync().AsTask();
 
-    // Node.StartBackupAsync has two overloads. The one with a CancellationToken chooses a master for the backup. The
-    // one without would back up this node's own store.
-    public Task<BackupStart> StartBackupOfAMasterAsync() =>
-        ServingNode().StartBackupAsync(CancellationToken.None).AsTask();
-
-    public Task<ClusterStatus> GetStatusAsync() => ServingNode().GetStatusAsync().AsTask();
+    public Task<ClusterStatus> GetStatusAsync() => ServingNode().Access.GetStatusAsync().AsTask();
 
     public Task<ClusterStats> GetStatsAsync() => stats.GetStatsAsync();
 
@@ -149,10 +135,10 @@ internal sealed class NodeGrain(
     }
 
     public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) =>
-        ServingNode().ForceElectionAsync(node, acceptsDataLoss).AsTask();
+        ServingNode().Access.ForceElectionAsync(node, acceptsDataLoss).AsTask();
 
     public Task<RoleResult> MaintainAsync(string node, TimeSpan time) =>
-        ServingNode().StartMaintenanceAsync(node, time).AsTask();
+        ServingNode().Access.StartMaintenanceAsync(node, time).AsTask();
 
     public Task<EventList> GetEventsAsync(int limit)
     {
@@ -171,94 +157,24 @@ internal sealed class NodeGrain(
 
     public Task<EventPage> ReadEventsAsync(Guid log, long after) => Task.FromResult(eventLog.Read(log, after));
 
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
-        node.WriteOnPrimaryAsync(request, cancellationToken);
-
-    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => node.ReplicateAsync(request);
-
-    public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) => node.ReconcileLogAsync(request);
-
-    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => node.ConfirmEpochAsync(request);
-
-    public Task<MasterReply> ScrubAsync() => node.ScrubAsync();
-
-    public Task<PingReply> PingAsync(bool write) => node.PingAsync(write);
-
-    public Task AnnounceAsync(MasterView view) => node.AnnounceAsync(view);
-
-    public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) => node.StartSyncAsync(request);
-
-    public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => node.ReadPageAsync(request);
-
-    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
-        node.ReadSyncChangesAsync(request);
-
-    public Task<MasterReply> StartStreamAsync(StreamRequest request) => node.StartStreamAsync(request);
-
-    public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted)
-    {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(wanted.Length, BatchLimits.MaxRequests);
-        return node.ReadVersionsAsync(wanted);
-    }
-
-    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => node.ReadQuarantinedIndexAsync(after);
-
-    public Task<LogReply> FindInLogAsync(LogRequest request) => node.FindInLogAsync(request);
-
-    public Task<MasterReply> CheckStreamAsync(StreamRequest request) => node.CheckStreamAsync(request);
-
-    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
-        node.GetInvalidationsAsync(request);
-
-    public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
-        node.PollOnPrimaryAsync(request);
-
-    public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests)
-    {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(requests.Length, BatchLimits.MaxRequests);
-        return node.FetchAsync(requests);
-    }
-
-    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query)
-    {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(query.Keys.Length, MultiGetRequest.MaxKeys);
-        return node.ReadSnapshotAsync(query);
-    }
-
-    public Task<LocalReply> FetchLocalAsync(string key) => node.FetchLocalAsync(key);
-
-    public Task<BackupStart> StartBackupAsync() => node.StartBackupAsync();
-
-    public Task<BackupPart> ReadBackupAsync(Guid id) => node.ReadBackupAsync(id);
-
-    public Task<bool> EndBackupAsync(Guid id) => node.EndBackupAsync(id);
-
-    public Task<WatchReply> WatchAsync(ChangesQuery query) => node.WatchAsync(query);
-
-    public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => node.ListFromPrimaryAsync(query);
-
-    public Task<RoleResult> StepDownAsync() => node.StepDownAsync();
-
-    public async Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
+    public override async Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
     {
         ArgumentNullException.ThrowIfNull(value);
-        PrimaryRequest put = gatewayRequests.Check(Transaction.Of(new Write(key, value, contentType)));
-        return gatewayRequests.RefusalIfTooLarge(put, node.Name) ?? await node.PutLocalAsync(key, value, contentType);
+        WriteRequest put = gatewayRequests.Check(Transaction.Of(new Write(key, value, contentType)));
+        return gatewayRequests.RefusalIfTooLarge(put, node.Name) ?? await base.PutLocalAsync(key, value, contentType);
     }
 
-    public Task<WriteResult> DeleteLocalAsync(string key)
+    public override Task<WriteResult> DeleteLocalAsync(string key)
     {
         GatewayRequests.Check(key);
-        return node.DeleteLocalAsync(key);
+        return base.DeleteLocalAsync(key);
     }
 
-    public Task<ReadResult> GetLocalAsync(string key)
+    public override Task<ReadResult> GetLocalAsync(string key)
     {
         GatewayRequests.Check(key);
-        return node.GetLocalAsync(key);
+        return base.GetLocalAsync(key);
     }
-
-    public Task<KeysResult> GetKeysAsync(string? after) => node.GetKeysAsync(after);
 
     // Returns the node for a gateway's request, unless the node is stopping.
     private Node ServingNode()

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Client.Tests;
@@ -32,7 +33,11 @@ public sealed partial class ServerTests
             await _client.WatchAsync(rest).Select(static change => change.Kind).ToListAsync()
         );
         Assert.True(await _client.CanResumeAsync(put.Id!));
-        _server.Store.Changes = static _ => new ChangesResult(ChangesOutcome.Gone, [], "n1");
+        _server.Store.Changes = static _ => new Reply<ChangesResult>(
+            null,
+            new Refusal(RefusalCode.Gone, "refused"),
+            "n1"
+        );
         // At another position, because reads of the same one are shared for a while.
         Assert.False(await _client.CanResumeAsync("1-5"));
         IAsyncEnumerable<Change> fromThere = _client.WatchAsync(new WatchOptions { Since = "1-5" });

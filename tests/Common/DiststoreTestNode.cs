@@ -65,8 +65,11 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         {
             Name = Name,
             DataMaxBytes = quotaBytes,
-            Commands = new CommandEngine(),
             LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
+        };
+        var services = new NodeServices
+        {
+            Commands = new CommandEngine(),
             CommandThread = new CommandThread(
                 TimeProvider.System,
                 onStuck: Environment.FailFast,
@@ -74,28 +77,26 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             ),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
-        return StartAsync(settings, configure, time ?? TimeProvider.System, CancellationToken.None);
+        return StartAsync(settings, configure, time ?? TimeProvider.System, CancellationToken.None, services);
     }
 
     private static async Task<DiststoreTestNode> StartAsync(
         NodeSettings settings,
         Action<ServerOptions>? configure,
         TimeProvider time,
-        CancellationToken cancellationToken
+        CancellationToken cancellationToken,
+        NodeServices? services = null
     )
     {
         var transport = new SingleNodeTransport(Name, time, new Random());
         var store = new MemoryStore(Guid.NewGuid(), time);
-        var node = new Node(
-            settings,
-            store,
-            transport,
-            new NodeScheduler(),
-            time,
-            new Random(),
-            NullLogger<Node>.Instance
-        );
-        transport.Node = node;
+        var node = new NodeBuilder(store, transport)
+        {
+            Settings = settings,
+            Services = services,
+            Time = time,
+            Random = new Random(),
+        }.Build();
 
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
@@ -105,7 +106,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             options.Name = Name;
             configure?.Invoke(options);
         });
-        if (settings.Commands is not null)
+        if (services is not null)
         {
             var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), UsesLocalCache: false);
             builder.ListenForRedis(port, _ => node, allowsFlush: false);
@@ -117,7 +118,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             services.GetRequiredService<IRequestStats>()
         ));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
-        builder.Services.AddSingleton<IDiststore>(node).AddSingleton<INodeAccess>(node);
+        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Access);
         WebApplication app = builder.Build();
         app.UseDiststore();
         node.Start();

@@ -17,18 +17,18 @@ public class SingleNodeTransport : ITransport, IViewStorage
         Registry = new MasterRegistry(this, this, time, random, NullLogger<MasterRegistry>.Instance);
     }
 
-    /// <summary>The node. Set it before its start.</summary>
+    /// <summary>The node. <see cref="NodeBuilder"/> sets it.</summary>
     public Node? Node { get; set; }
 
     public IReadOnlyList<string> Members { get; }
 
     public IRegistry Registry { get; }
 
-    public IPeer Peer(string node) => Node!;
+    NodeApi ITransport.Node(string node) => Node!.Api;
 
-    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) => throw new NotSupportedException();
 
-    public IPeer PeerThrough(string relay, string node) => throw new NodeNotFoundException("There is only one node.");
+    public NodeApi NodeThrough(string relay, string node) => throw new NodeNotFoundException("There is only one node.");
 
     public void Multicast(ReadOnlySpan<byte> datagram) { }
 

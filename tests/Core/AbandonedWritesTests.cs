@@ -31,18 +31,12 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
     public async Task InitializeAsync()
     {
         var transport = new OneNode();
-        var settings = new NodeSettings { Name = OneNode.Name, Commands = this };
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        _node = new Node(
-            settings,
-            store,
-            transport,
-            new NodeScheduler(),
-            _time,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        transport.Node = _node;
+        _node = new NodeBuilder(store, transport)
+        {
+            Services = new NodeServices { Commands = this },
+            Time = _time,
+        }.Build();
         _node.Start();
         await _node.WriteAsync(new Write("key", [1]));
     }
@@ -68,7 +62,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
 
         int inTime = (int)(new NodeSettings { Name = "" }.WriteTimeout / CommandTime);
         Assert.InRange(_evaluated, 2, 1 + inTime);
-        Assert.Equal(WriteOutcome.Unavailable, replies[^1].Status);
+        Assert.Equal(WriteOutcome.Unavailable, replies[^1].Outcome);
     }
 
     [Fact]
@@ -86,7 +80,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
         WriteReply[] replies = await QueueAsync(clientsGone.Token);
 
         Assert.Equal(3, _evaluated);
-        Assert.Equal(Commands - 2, replies.Count(static reply => reply.Status == WriteOutcome.Unavailable));
+        Assert.Equal(Commands - 2, replies.Count(static reply => reply.Outcome == WriteOutcome.Unavailable));
     }
 
     [Fact]
@@ -96,7 +90,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
         bool wasAnswered = false;
         _onEvaluated = count =>
         {
-            ping = count == 2 ? _node.PingAsync(write: false) : ping;
+            ping = count == 2 ? _node.Api.Peer.PingAsync(write: false) : ping;
             wasAnswered |= count == 10 && ping!.IsCompleted;
         };
 
@@ -108,7 +102,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
     // The commands arrive while the primary evaluates another one, so all of them are in its queue at once.
     private async Task<WriteReply[]> QueueAsync(CancellationToken cancellationToken)
     {
-        var request = new WriteRequest(_node.KnownView!.Epoch, Costly);
+        var request = new ForwardedWrite(_node.KnownView!.Epoch, Costly);
         Task<WriteReply>[] replies = [];
         _onEvaluated += count =>
         {
@@ -116,11 +110,13 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
             {
                 replies =
                 [
-                    .. Enumerable.Range(0, Commands).Select(_ => _node.WriteOnPrimaryAsync(request, cancellationToken)),
+                    .. Enumerable
+                        .Range(0, Commands)
+                        .Select(_ => _node.Api.Primary.WriteAsync(request, cancellationToken)),
                 ];
             }
         };
-        await _node.WriteOnPrimaryAsync(request, CancellationToken.None);
+        await _node.Api.Primary.WriteAsync(request, CancellationToken.None);
         return await Task.WhenAll(replies);
     }
 

@@ -311,7 +311,7 @@ public sealed class BatchBuilderTests
     public void A_request_of_another_timeline_or_without_a_position_is_refused_as_expired_unless_it_has_a_record()
     {
         Transaction request = Transaction.Of(Add("n", 5), Token(1));
-        PrimaryRequest foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
+        WriteRequest foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
         Refused(WriteOutcome.PositionExpired, foreign);
         Refused(WriteOutcome.PositionExpired, request.WithPosition(null));
 
@@ -551,7 +551,7 @@ public sealed class BatchBuilderTests
         return new BatchBuilder(keys, Before, _limits);
     }
 
-    private (WriteEvaluation Evaluation, Batch? Batch) Evaluate(PrimaryRequest transaction)
+    private (WriteEvaluation Evaluation, Batch? Batch) Evaluate(WriteRequest transaction)
     {
         var pending = new WaitingWrite(transaction, Instruments);
         foreach (string key in pending.Keys)
@@ -563,7 +563,7 @@ public sealed class BatchBuilderTests
         return (builder.Evaluate(pending), builder.ToBatch());
     }
 
-    private WriteEvaluation Refused(WriteOutcome status, PrimaryRequest transaction, string detail = "")
+    private WriteEvaluation Refused(WriteOutcome status, WriteRequest transaction, string detail = "")
     {
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(transaction);
         Assert.Equal(status, evaluation.Status);

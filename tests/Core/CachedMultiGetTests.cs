@@ -34,14 +34,14 @@ public sealed class CachedMultiGetTests
     [Fact]
     public async Task Cached_entries_are_served_and_only_the_other_keys_are_fetched_and_cached()
     {
-        await _reads.GetManyAsync(new MultiGetRequest(["a", "b"]));
-        MultiGetResult some = await _reads.GetManyAsync(new MultiGetRequest(["c", "a", "none", "b"]));
+        await _reads.ReadManyAsync(new MultiGetRequest(["a", "b"]));
+        MultiGetResult some = await _reads.ReadManyAsync(new MultiGetRequest(["c", "a", "none", "b"]));
         Assert.Equal(["c", "a", null, "b"], some.Entries.Select(static entry => entry?.Key));
         Assert.Equal(["c", "none"], _requests[^1].Keys);
         Assert.Equal("n", some.Read.Node);
 
         _time.Advance(Bound / 2);
-        MultiGetResult all = await _reads.GetManyAsync(new MultiGetRequest(["b", "c", "a"]));
+        MultiGetResult all = await _reads.ReadManyAsync(new MultiGetRequest(["b", "c", "a"]));
         Assert.Equal(("gateway", ForwardReason.None, Bound / 2), (all.Read.Node, all.Read.ForwardReason, all.Read.Age));
         Assert.Equal(2, _requests.Count);
     }
@@ -52,7 +52,7 @@ public sealed class CachedMultiGetTests
         CachedReads reads = Create(null, FetchAsync);
         for (int i = 0; i < 2; i++)
         {
-            MultiGetResult result = await reads.GetManyAsync(
+            MultiGetResult result = await reads.ReadManyAsync(
                 new MultiGetRequest(["a", "b"], new ReadOptions(OnlyIfCached: true))
             );
             Assert.Equal((2, "n"), (result.Entries.Count, result.Read.Node));
@@ -78,7 +78,7 @@ public sealed class CachedMultiGetTests
 
         async Task<(int, int?)> CountAsync()
         {
-            MultiGetResult result = await _reads.GetManyAsync(new MultiGetRequest(keys));
+            MultiGetResult result = await _reads.ReadManyAsync(new MultiGetRequest(keys));
             return (result.Entries.Count, result.Next);
         }
     }
@@ -94,31 +94,31 @@ public sealed class CachedMultiGetTests
             await gate.Task;
             return _answer(query);
         });
-        await _reads.GetManyAsync(new MultiGetRequest(["held"]));
+        await _reads.ReadManyAsync(new MultiGetRequest(["held"]));
         Task<MultiGetResult>[] asking =
         [
             .. Enumerable
                 .Range(0, CachedReads.MaxMultiGets)
-                .Select(i => reads.GetManyAsync(new MultiGetRequest([$"{i}"])).AsTask()),
+                .Select(i => reads.ReadManyAsync(new MultiGetRequest([$"{i}"])).AsTask()),
         ];
-        Task<MultiGetResult> late = reads.GetManyAsync(new MultiGetRequest(["late"])).AsTask();
-        Assert.Equal(ReadOutcome.Found, (await reads.GetManyAsync(new MultiGetRequest(["held"]))).Read.Outcome);
+        Task<MultiGetResult> late = reads.ReadManyAsync(new MultiGetRequest(["late"])).AsTask();
+        Assert.Equal(ReadOutcome.Found, (await reads.ReadManyAsync(new MultiGetRequest(["held"]))).Read.Outcome);
         Assert.Equal((ReadOutcome.Busy, CachedReads.MaxMultiGets), ((await late).Read.Outcome, asked));
         gate.SetResult();
         Assert.All(await Task.WhenAll(asking), static result => Assert.Equal(ReadOutcome.Found, result.Read.Outcome));
-        Assert.Equal(ReadOutcome.Found, (await reads.GetManyAsync(new MultiGetRequest(["late"]))).Read.Outcome);
+        Assert.Equal(ReadOutcome.Found, (await reads.ReadManyAsync(new MultiGetRequest(["late"]))).Read.Outcome);
     }
 
     [Fact]
     public async Task A_cached_entry_that_is_too_old_or_has_an_unknown_expiry_is_fetched_again()
     {
-        await _reads.GetManyAsync(new MultiGetRequest(["a"]));
+        await _reads.ReadManyAsync(new MultiGetRequest(["a"]));
         _time.Advance(Bound / 2);
-        await _reads.GetManyAsync(new MultiGetRequest(["a"], new ReadOptions(MaxAge: Bound / 4)));
+        await _reads.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(MaxAge: Bound / 4)));
         Assert.Equal(Bound / 4, _requests[^1].Options.MaxAge);
         Assert.Equal(2, _requests.Count);
         Assert.True(_cache.TryAdd(new Entry("posted", [1], null, Point(9)), Timeline, Point(10), Bound));
-        await _reads.GetManyAsync(new MultiGetRequest(["posted"]));
+        await _reads.ReadManyAsync(new MultiGetRequest(["posted"]));
         Assert.Equal(["posted"], _requests[^1].Keys);
 
         // A node with a wider bound is asked again.
@@ -131,26 +131,26 @@ public sealed class CachedMultiGetTests
                     }
                 ),
             ];
-        MultiGetResult result = await _reads.GetManyAsync(new MultiGetRequest(["x"]));
+        MultiGetResult result = await _reads.ReadManyAsync(new MultiGetRequest(["x"]));
         Assert.Equal((TimeSpan.Zero, Bound), (result.Read.Age, _requests[^1].Options.MaxAge));
 
         // So is a node that lags behind the gateway.
         _cache.OnChanged(new ChangedKey("deleted", Point(12)));
         _answer = static query => [.. query.Keys.Select(key => Found(query.Options.MaxAge is null ? key : "none"))];
-        Assert.Null(Assert.Single((await _reads.GetManyAsync(new MultiGetRequest(["deleted"]))).Entries));
+        Assert.Null(Assert.Single((await _reads.ReadManyAsync(new MultiGetRequest(["deleted"]))).Entries));
         Assert.Equal(TimeSpan.Zero, _requests[^1].Options.MaxAge);
     }
 
     [Fact]
     public async Task Only_if_cached_makes_no_calls_and_one_unknown_key_fails_the_read()
     {
-        await _reads.GetManyAsync(new MultiGetRequest(["a"]));
+        await _reads.ReadManyAsync(new MultiGetRequest(["a"]));
         _requests.Clear();
         Assert.Equal(
             ReadOutcome.Found,
-            (await _reads.GetManyAsync(new MultiGetRequest(["a"], new ReadOptions(OnlyIfCached: true)))).Read.Outcome
+            (await _reads.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(OnlyIfCached: true)))).Read.Outcome
         );
-        MultiGetResult lacking = await _reads.GetManyAsync(
+        MultiGetResult lacking = await _reads.ReadManyAsync(
             new MultiGetRequest(["a", "b"], new ReadOptions(OnlyIfCached: true))
         );
         Assert.Equal((ReadOutcome.NotCached, "gateway"), (lacking.Read.Outcome, lacking.Read.Node));
@@ -158,7 +158,7 @@ public sealed class CachedMultiGetTests
         Assert.Empty(_requests);
 
         _answer = static query => [Found(query.Keys[0]), new ReadResult(ReadOutcome.Unavailable, null, "n", "nobody")];
-        MultiGetResult unknown = await _reads.GetManyAsync(new MultiGetRequest(["a", "b", "c", "d"]));
+        MultiGetResult unknown = await _reads.ReadManyAsync(new MultiGetRequest(["a", "b", "c", "d"]));
         Assert.Equal(
             (ReadOutcome.Unavailable, "keys[2]: nobody", 0),
             (unknown.Read.Outcome, unknown.Read.Detail, unknown.Entries.Count)

@@ -66,7 +66,7 @@ public sealed class ClusterJoinTests
         var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         await FillAsync(store, "a key");
         (Node node, _) = Make(store);
-        PingReply reply = await node.PingAsync(write: false);
+        PingReply reply = await node.Api.Peer.PingAsync(write: false);
         PingReply other = reply with { Id = reply.Id with { Name = "z" }, ClusterIdentity = Joined };
 
         ClusterIdentity.Find([reply, other], out string? conflict);
@@ -91,7 +91,7 @@ public sealed class ClusterJoinTests
         await Eventually.TrueAsync(() => store.State.ClusterIdentity == Joined);
 
         MasterView other = pair.View with { Epoch = 9, ClusterIdentity = Former };
-        await node.AnnounceAsync(other);
+        await node.Api.Peer.AnnounceAsync(other);
         Assert.Equal(2, node.KnownView!.Epoch);
         Assert.False(ended.Task.IsCompleted);
 
@@ -107,15 +107,7 @@ public sealed class ClusterJoinTests
     private static (Node Node, FakePair Pair) Make(IStore store)
     {
         var pair = new FakePair();
-        var node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            store,
-            pair,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        var node = new NodeBuilder(store, pair).Build();
         return (node, pair);
     }
 

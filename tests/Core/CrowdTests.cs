@@ -27,8 +27,12 @@ public sealed class CrowdTests : IAsyncLifetime
     {
         // Long enough that no verification or call times out on a busy machine.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new Node(settings, _store, _transport, _scheduler, _time, new Random(1), NullLogger<Node>.Instance);
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport)
+        {
+            Settings = settings,
+            Scheduler = _scheduler,
+            Time = _time,
+        }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("k", [1]))).Outcome);
     }
@@ -43,13 +47,16 @@ public sealed class CrowdTests : IAsyncLifetime
     public async Task Watchers_of_the_same_changes_share_one_read()
     {
         _store.CloseGate();
-        Task<WatchReply>[] asked = [.. Enumerable.Range(0, 200).Select(_ => _node.WatchAsync(FromTheStart))];
+        Task<Reply<ChangesResult>>[] asked =
+        [
+            .. Enumerable.Range(0, 200).Select(_ => _node.Api.Primary.ReadChangesAsync(FromTheStart)),
+        ];
         await _store.UntilAtGateAsync(1, Deadline);
         await DrainSchedulerAsync();
         Assert.Equal(1, _store.AtGate);
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
-            Assert.Equal("k", reply.Page!.Entries.Single().Key)
+            Assert.Equal("k", reply.Value!.Entries.Single().Key)
         );
     }
 
@@ -64,11 +71,13 @@ public sealed class CrowdTests : IAsyncLifetime
 
         long epoch = _node.KnownView!.Epoch;
         _store.CloseGate();
-        Task<WatchReply>[] asked =
+        Task<Reply<ChangesResult>>[] asked =
         [
             .. Enumerable
                 .Range(1, Askers)
-                .Select(i => _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))),
+                .Select(i =>
+                    _node.Api.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))
+                ),
         ];
         await _store.UntilAtGateAsync(ChangeReader.MaxReads, Deadline);
         await DrainSchedulerAsync();
@@ -79,20 +88,20 @@ public sealed class CrowdTests : IAsyncLifetime
         );
 
         // Requests without a slot in time report a busy primary, not a missing one.
-        WatchReply[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxReads)).WaitAsync(Deadline);
-        Assert.All(busy, static reply =>
-            Assert.Equal((true, false, null), (reply.IsBusy, reply.HasResumeTokenExpired, reply.Page))
-        );
+        Reply<ChangesResult>[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxReads)).WaitAsync(Deadline);
+        Assert.All(busy, static reply => Assert.Equal((RefusalCode.Busy, null), (reply.Refusal?.Code, reply.Value)));
         Assert.Equal(
-            ChangesOutcome.Busy,
-            (await _node.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Outcome
+            RefusalCode.Busy,
+            (await _node.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Refusal?.Code
         );
 
         _store.Gate!.SetResult();
-        WatchReply[] answered = await Task.WhenAll(asked.Take(ChangeReader.MaxReads)).WaitAsync(Deadline);
-        Assert.All(answered, static reply => Assert.NotEmpty(reply.Page!.Entries));
+        Reply<ChangesResult>[] answered = await Task.WhenAll(asked.Take(ChangeReader.MaxReads)).WaitAsync(Deadline);
+        Assert.All(answered, static reply => Assert.NotEmpty(reply.Value!.Entries));
         Assert.NotEmpty(
-            (await _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Page!.Entries
+            (await _node.Api.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero)))
+                .Value!
+                .Entries
         );
     }
 
@@ -101,20 +110,20 @@ public sealed class CrowdTests : IAsyncLifetime
     {
         var query = new ListQuery("", null, 10);
         _store.CloseGate();
-        Task<ListResult?>[] asked =
+        Task<Reply<ListResult>>[] asked =
         [
-            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.ListFromPrimaryAsync(query)),
+            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.Api.Primary.ListAsync(query)),
         ];
         await _store.UntilAtGateAsync(PrimaryListings.MaxPages, Deadline);
-        ListResult refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);
-        Assert.Equal((false, true), (refused.IsAvailable, refused.IsBusy));
+        Reply<ListResult> refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);
+        Assert.Equal((null, RefusalCode.Busy), (refused.Value, refused.Refusal?.Code));
         Assert.Equal(PrimaryListings.MaxPages, _store.AtGate);
 
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static page =>
-            Assert.Equal("k", page!.Keys.Single().Key)
+            Assert.Equal("k", page!.Value!.Keys.Single().Key)
         );
-        Assert.True((await _node.ListAsync(query)).IsAvailable);
+        Assert.True((await _node.ListAsync(query)).Value is not null);
     }
 
     [Fact]
@@ -129,10 +138,10 @@ public sealed class CrowdTests : IAsyncLifetime
         string? after = null;
         do
         {
-            ListResult page = await _node.ListAsync(new ListQuery("p/", after, 1));
-            Assert.True(page.IsAvailable);
-            keys.AddRange(page.Keys.Select(static key => key.Key));
-            after = page.Next;
+            Reply<ListResult> page = await _node.ListAsync(new ListQuery("p/", after, 1));
+            Assert.True(page.Value is not null);
+            keys.AddRange(page.Value!.Keys.Select(static key => key.Key));
+            after = page.Value!.Next;
         } while (after is not null);
         Assert.Equal(["p/b"], keys);
     }

@@ -5,6 +5,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -22,16 +23,7 @@ public sealed class DatagramFloodTests
     {
         var store = new FailingStore();
         var transport = new OneNode();
-        var node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            store,
-            transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        transport.Node = node;
+        var node = new NodeBuilder(store, transport).Build();
         node.Start();
         Assert.Equal(WriteOutcome.Created, (await node.WriteAsync(new Write("key", [1]))).Outcome);
 

@@ -103,20 +103,11 @@ public sealed class DatagramNoiseTests
         var transport = new OneNode();
         await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         var settings = new NodeSettings { Name = OneNode.Name, ClusterKeys = [clusterKey] };
-        var node = new Node(
-            settings,
-            store,
-            transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        var node = new NodeBuilder(store, transport) { Settings = settings }.Build();
         node.Failed += static reason => throw new InvalidOperationException("the node has failed", reason);
-        transport.Node = node;
         node.Start();
         Assert.Equal(WriteOutcome.Created, (await node.WriteAsync(new Write("held", [1]))).Outcome);
-        await node.PutLocalAsync("local", [1], null);
+        await node.Api.Named.PutLocalAsync("local", [1], null);
 
         // Counts all responses, so that a run without any fails.
         var answered = new Dictionary<DatagramType, int>();

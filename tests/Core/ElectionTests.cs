@@ -36,7 +36,7 @@ public sealed class ElectionTests
             Node("b", 0) with
             {
                 HasReplicatedData = true,
-                StoredKeys = 2,
+                Details = new(StoredKeys: 2),
             }
         );
         Assert.EndsWith("only b has data on its disk: 2 keys", first.Reason, StringComparison.Ordinal);

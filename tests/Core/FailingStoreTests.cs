@@ -7,6 +7,7 @@ using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -21,17 +22,8 @@ public sealed class FailingStoreTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            _store,
-            _transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        _node = new NodeBuilder(_store, _transport).Build();
         _node.Failed += reason => _failed.TrySetResult(reason);
-        _transport.Node = _node;
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await WriteAsync("a")).Outcome);
     }
@@ -54,7 +46,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Null((await _node.FindManyLocallyAsync(["a"], long.MaxValue))[0]);
         Assert.NotEqual(
             FetchStatus.NotFound,
-            (await _node.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status
+            (await _node.Api.Peer.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status
         );
     }
 
@@ -69,11 +61,11 @@ public sealed class FailingStoreTests : IAsyncLifetime
         _store.FailsReads = true;
         Task asked = who switch
         {
-            "list" => _node.ListFromPrimaryAsync(new ListQuery("", null, 10)),
-            "changes" => _node.WatchAsync(new ChangesQuery(LogPosition.Zero, TimeSpan.Zero)),
-            "local" => _node.GetLocalAsync("l"),
+            "list" => _node.Api.Primary.ListAsync(new ListQuery("", null, 10)),
+            "changes" => _node.Api.Primary.ReadChangesAsync(new ChangesQuery(LogPosition.Zero, TimeSpan.Zero)),
+            "local" => _node.Api.Named.GetLocalAsync("l"),
             "write" => WriteAsync("b"),
-            _ => _node.FetchAsync([new FetchRequest("a", TimeSpan.FromSeconds(1))]),
+            _ => _node.Api.Peer.FetchAsync([new FetchRequest("a", TimeSpan.FromSeconds(1))]),
         };
 
         Assert.IsType<StoreFailedException>(await _failed.Task.WaitAsync(TimeSpan.FromSeconds(10)));
@@ -98,8 +90,8 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Unknown, (await WriteAsync("b")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await WriteAsync("b")).Outcome);
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a")).Outcome);
-        await Assert.ThrowsAsync<StoreFailedException>(() => _node.PingAsync(write: true));
-        await Assert.ThrowsAsync<StoreFailedException>(() => _node.PutLocalAsync("l", [1], null));
+        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Api.Peer.PingAsync(write: true));
+        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Api.Named.PutLocalAsync("l", [1], null));
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a")).Outcome);
         Assert.False(_failed.Task.IsCompleted);
 
@@ -115,21 +107,25 @@ public sealed class FailingStoreTests : IAsyncLifetime
         MasterView alone = _node.KnownView!;
         var learner = new MasterId("l", Guid.NewGuid(), Guid.NewGuid());
         MasterView view = alone with { Epoch = alone.Epoch + 1, Other = learner };
-        await _node.AnnounceAsync(view);
+        await _node.Api.Peer.AnnounceAsync(view);
         while (_store.State.View?.Epoch != view.Epoch)
         {
             await Task.Yield();
         }
 
         SyncStartRequest request = new(view, learner, Guid.Empty, LogPosition.Zero, Attempt: 1);
-        Assert.Equal(SyncKind.Full, (await _node.StartSyncAsync(request)).Kind);
+        Assert.Equal(new Reply<SyncKind>(SyncKind.Full), await _node.Api.SyncSource.StartSyncAsync(request));
 
         _store.FailsWrites = true;
         await WriteAsync("b");
 
-        Assert.Equal(SyncKind.Refused, (await _node.StartSyncAsync(request with { Attempt = 2 })).Kind);
+        Assert.True((await _node.Api.SyncSource.StartSyncAsync(request with { Attempt = 2 })).IsRefused);
         Assert.False(
-            (await _node.StartStreamAsync(new StreamRequest(view, learner, _store.State.Applied, Attempt: 1))).Granted
+            (
+                await _node.Api.SyncSource.StartStreamAsync(
+                    new StreamRequest(view, learner, _store.State.Applied, Attempt: 1)
+                )
+            ).Value
         );
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a", new ReadOptions(IsStrong: true))).Outcome);
         Assert.Equal(view, _node.KnownView);
@@ -139,32 +135,32 @@ public sealed class FailingStoreTests : IAsyncLifetime
     [Fact]
     public async Task An_idle_backup_ends_with_the_node()
     {
-        BackupStart start = await ((IPeer)_node).StartBackupAsync();
-        Assert.Equal(BackupOutcome.Started, start.Outcome);
-        Assert.NotEmpty((await _node.ReadBackupAsync(start.Id)).Bytes!);
+        Reply<Guid> start = await _node.Api.Named.StartOwnBackupAsync();
+        Assert.Null(start.Refusal);
+        Assert.NotEmpty((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes!);
         Assert.False(_store.BackupEnded.Task.IsCompleted);
 
         await _node.StopAsync();
 
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.ReadBackupAsync(start.Id)).Bytes);
+        Assert.Null((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes);
     }
 
     [Fact]
     public async Task A_backup_that_its_reader_ends_allows_the_next_one()
     {
-        BackupStart start = default!;
+        Reply<Guid> start = default!;
         for (int i = 0; i < BackupSessions.MaxOpen; i++)
         {
-            start = await ((IPeer)_node).StartBackupAsync();
-            Assert.Equal(BackupOutcome.Started, start.Outcome);
+            start = await _node.Api.Named.StartOwnBackupAsync();
+            Assert.Null(start.Refusal);
         }
 
-        Assert.Equal(BackupOutcome.Busy, (await ((IPeer)_node).StartBackupAsync()).Outcome);
-        await ((INodeAccess)_node).EndBackupAsync(start.Node, start.Id);
+        Assert.Equal(RefusalCode.Busy, (await _node.Api.Named.StartOwnBackupAsync()).Refusal?.Code);
+        await _node.Access.EndBackupAsync(start.Node, start.Value);
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
-        Assert.Equal(BackupOutcome.Started, (await ((IPeer)_node).StartBackupAsync()).Outcome);
-        Assert.False(await _node.EndBackupAsync(start.Id));
+        Assert.Null((await _node.Api.Named.StartOwnBackupAsync()).Refusal);
+        Assert.False(await _node.Api.Named.EndBackupAsync(start.Value));
     }
 
     private Task<WriteResult> WriteAsync(string key) => _node.WriteAsync(new Write(key, [1])).AsTask();

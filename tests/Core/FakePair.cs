@@ -1,7 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Tests;
@@ -9,6 +11,8 @@ namespace Diststore.Core.Tests;
 /// <summary>The node under test and a primary "p" with scripted answers. The registry has the given view.</summary>
 internal sealed class FakePair : ITransport
 {
+    private interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INamedNode;
+
     public FakePair()
     {
         Registry = DispatchProxy.Create<IRegistry, RegistryProxy>();
@@ -23,24 +27,24 @@ internal sealed class FakePair : ITransport
 
     public List<FetchRequest> Fetches { get; } = [];
 
-    public Func<SyncStartRequest, SyncStartReply>? OnStart { get; set; }
+    public Func<SyncStartRequest, Reply<SyncKind>>? OnStart { get; set; }
 
-    public Func<SyncChangesRequest, SyncChangesReply>? OnChanges { get; set; }
+    public Func<SyncChangesRequest, Reply<ChangePage>>? OnChanges { get; set; }
 
-    public Func<InvalidationRequest, InvalidationReply>? OnFollow { get; set; }
+    public Func<InvalidationRequest, Reply<InvalidationReply>>? OnFollow { get; set; }
 
     public Func<FetchRequest, FetchReply>? OnFetch { get; set; }
 
     public Func<bool, PingReply>? OnPing { get; set; }
 
-    public Func<MultiGetRequest, SnapshotReply>? OnSnapshot { get; set; }
+    public Func<MultiGetRequest, Reply<Entry?[]>>? OnSnapshot { get; set; }
 
     /// <summary>Snapshots are answered after this task.</summary>
     public Task SnapshotGate { get; set; } = Task.CompletedTask;
 
     public Func<PrefixDeleteRequest, PrefixDeleteReply>? OnDelete { get; set; }
 
-    public Func<WriteRequest, WriteReply>? OnWrite { get; set; }
+    public Func<ForwardedWrite, WriteReply>? OnWrite { get; set; }
 
     public Func<ConfirmRequest, Task<MasterReply>>? OnConfirm { get; set; }
 
@@ -51,15 +55,15 @@ internal sealed class FakePair : ITransport
 
     public IRegistry Registry { get; }
 
-    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) => throw new NotSupportedException();
 
-    public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
+    public NodeApi NodeThrough(string relay, string node) => throw new NotSupportedException();
 
-    public IPeer Peer(string node)
+    public NodeApi Node(string node)
     {
-        IPeer peer = DispatchProxy.Create<IPeer, PrimaryProxy>();
-        ((PrimaryProxy)(object)peer).Pair = this;
-        return peer;
+        IAllCalls calls = DispatchProxy.Create<IAllCalls, PrimaryProxy>();
+        ((PrimaryProxy)(object)calls).Pair = this;
+        return NodeApi.Of(calls);
     }
 
     public void Multicast(ReadOnlySpan<byte> datagram) { }
@@ -94,23 +98,23 @@ internal sealed class FakePair : ITransport
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
             targetMethod!.Name switch
             {
-                nameof(IPeer.StartSyncAsync) => Answer(args, Pair!.OnStart, Pair.Starts),
-                nameof(IPeer.ReadSyncChangesAsync) => Answer(args, Pair!.OnChanges),
-                nameof(IPeer.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
-                nameof(IPeer.ReadSnapshotAsync) => ReadSnapshotAsync(args),
-                nameof(IPeer.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
+                nameof(ISyncSource.StartSyncAsync) => Answer(args, Pair!.OnStart, Pair.Starts),
+                nameof(ISyncSource.ReadSyncChangesAsync) => Answer(args, Pair!.OnChanges),
+                nameof(IPrimary.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
+                nameof(IPrimary.ReadSnapshotAsync) => ReadSnapshotAsync(args),
+                nameof(IPrimary.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
                 nameof(IPeer.FetchAsync) => Fetch((FetchRequest[])args![0]!),
                 nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
-                nameof(IPeer.FindInLogAsync) => Task.FromResult(new LogReply(LogPresence.Contained, null)),
-                nameof(IPeer.WriteOnPrimaryAsync) => Answer(args, Pair!.OnWrite),
-                nameof(IPeer.ReconcileLogAsync) => Task.FromResult(
+                nameof(IPrimary.FindInLogAsync) => Task.FromResult(new Reply<LogPresence>(LogPresence.Contained)),
+                nameof(IPrimary.WriteAsync) => Answer(args, Pair!.OnWrite),
+                nameof(IReplica.ReconcileLogAsync) => Task.FromResult(
                     new ReplicateReply(((ReconcileLogRequest)args![0]!).End)
                 ),
-                nameof(IPeer.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
+                nameof(IReplica.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
                 _ => throw new NotSupportedException(targetMethod.Name),
             };
 
-        private async Task<SnapshotReply> ReadSnapshotAsync(object?[]? args)
+        private async Task<Reply<Entry?[]>> ReadSnapshotAsync(object?[]? args)
         {
             await Pair!.SnapshotGate;
             return await Answer(args, Pair.OnSnapshot);

@@ -8,6 +8,7 @@ using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.ChangeFeed;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -90,7 +91,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         )
         {
             ChangesResult after = await ReadAsync(new LogPosition(1, 1), filter);
-            Assert.Equal((ChangesOutcome.Page, 0, 3), (after.Outcome, after.Count, after.Through.Sequence));
+            Assert.Equal((0, 3), (after.Count, after.Through.Sequence));
             ChangesResult all = await ReadAsync(ResumeToken.Start, filter);
             Assert.Equal((filter.Text == "\0" ? 0 : 1, 3), (all.Count, all.Through.Sequence));
         }
@@ -118,12 +119,12 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         ChangeFilter filter = ChangeFilter.OfPrefix("z");
 
         // Beyond the end of a finished epoch.
-        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).HasResumeTokenExpired);
-        Assert.True((await WatchAsync(new LogPosition(Epoch + 1000, 1), filter)).HasResumeTokenExpired); // no primary had that epoch
-        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).HasResumeTokenExpired); // not of this timeline
-        WatchReply ahead = await WatchAsync(At(1000), filter);
-        Assert.Equal((false, 0), (ahead.HasResumeTokenExpired, ahead.Page!.Count));
-        Assert.Equal(ahead.Page.TokenAt(ahead.Page.Through), At(1000));
+        Assert.Equal(RefusalCode.Gone, (await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).Refusal?.Code);
+        Assert.Equal(RefusalCode.Gone, (await WatchAsync(new LogPosition(Epoch + 1000, 1), filter)).Refusal?.Code); // no primary had that epoch
+        Assert.Equal(RefusalCode.Gone, (await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).Refusal?.Code); // not of this timeline
+        Reply<ChangesResult> ahead = await WatchAsync(At(1000), filter);
+        Assert.Equal((false, 0), (ahead.IsRefused, ahead.Value!.Count));
+        Assert.Equal(ahead.Value.TokenAt(ahead.Value.Through), At(1000));
 
         // In a first pass, the resume token keeps the end of the snapshot, even on empty pages.
         _store.MaxIndexRows = 2;
@@ -225,7 +226,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             }
         };
 
-        Assert.True((await WatchAsync(At(1), ChangeFilter.OfKey("a"))).HasResumeTokenExpired);
+        Assert.Equal(RefusalCode.Gone, (await WatchAsync(At(1), ChangeFilter.OfKey("a"))).Refusal?.Code);
     }
 
     [Fact]
@@ -234,7 +235,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         const int Watchers = 300;
         await StartAsync([.. Enumerable.Range(0, Watchers).Select(static i => $"k{i:000}")]);
         _store.CloseGate();
-        Task<WatchReply>[] asked =
+        Task<Reply<ChangesResult>>[] asked =
         [
             .. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(0), ChangeFilter.OfPrefix($"k{i:000}"))),
         ];
@@ -243,10 +244,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         Assert.Equal(1, _store.AtGate);
         _store.Gate!.SetResult();
 
-        WatchReply[] replies = await Task.WhenAll(asked).WaitAsync(Deadline);
+        Reply<ChangesResult>[] replies = await Task.WhenAll(asked).WaitAsync(Deadline);
         Assert.Equal(
             Enumerable.Range(0, Watchers).Select(static i => $"k{i:000}"),
-            replies.Select(static reply => Assert.Single(Keys(reply.Page!)))
+            replies.Select(static reply => Assert.Single(Keys(reply.Value!)))
         );
         Assert.Equal(1, _store.IndexReads);
     }
@@ -257,7 +258,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         const int Watchers = 30;
         await StartAsync([.. Enumerable.Range(0, Watchers).Select(static i => $"k{i}")]);
         _store.CloseGate();
-        Task<WatchReply>[] asked =
+        Task<Reply<ChangesResult>>[] asked =
         [
             .. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(i), ChangeFilter.OfPrefix("z"))),
         ];
@@ -268,11 +269,11 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             WriteOutcome.Created,
             (await Node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome
         );
-        WatchReply[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxScans)).WaitAsync(Deadline);
-        Assert.All(busy, static reply => Assert.True(reply.IsBusy));
+        Reply<ChangesResult>[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxScans)).WaitAsync(Deadline);
+        Assert.All(busy, static reply => Assert.Equal(RefusalCode.Busy, reply.Refusal?.Code));
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked.Take(ChangeReader.MaxScans)).WaitAsync(Deadline), static reply =>
-            Assert.Equal(0, reply.Page!.Count)
+            Assert.Equal(0, reply.Value!.Count)
         );
     }
 
@@ -282,7 +283,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         const int Watchers = 200;
         await StartAsync("first");
         long began = Stopwatch.GetTimestamp();
-        Task<WatchReply>[] asked =
+        Task<Reply<ChangesResult>>[] asked =
         [
             .. Enumerable
                 .Range(0, Watchers)
@@ -296,10 +297,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         }
 
         TimeSpan took = Stopwatch.GetElapsedTime(began);
-        WatchReply[] replies = await Task.WhenAll(asked);
-        Assert.All(replies, static reply => Assert.Equal(0, reply.Page!.Count));
+        Reply<ChangesResult>[] replies = await Task.WhenAll(asked);
+        Assert.All(replies, static reply => Assert.Equal(0, reply.Value!.Count));
         Assert.True(
-            replies.Min(static reply => reply.Page!.Through.Sequence) > batches / 4,
+            replies.Min(static reply => reply.Value!.Through.Sequence) > batches / 4,
             "the scanned point comes with the answer"
         );
         Assert.True(took >= ChangesQuery.MaxWait * 0.99, $"answered after {took}");
@@ -313,13 +314,13 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     public async Task A_match_ends_only_the_wait_of_its_watchers()
     {
         await StartAsync("first");
-        Task<WatchReply> hit = WatchAsync(At(1), ChangeFilter.OfKey("a"), ChangesQuery.MaxWait);
-        Task<WatchReply> miss = WatchAsync(At(1), ChangeFilter.OfKey("b"), ChangesQuery.MaxWait);
+        Task<Reply<ChangesResult>> hit = WatchAsync(At(1), ChangeFilter.OfKey("a"), ChangesQuery.MaxWait);
+        Task<Reply<ChangesResult>> miss = WatchAsync(At(1), ChangeFilter.OfKey("b"), ChangesQuery.MaxWait);
         await PutAsync("x", "y", "a");
 
-        Assert.Equal(["a"], Keys((await hit.WaitAsync(Deadline)).Page!));
-        WatchReply missed = await miss.WaitAsync(Deadline);
-        Assert.Equal((0, At(4)), (missed.Page!.Count, missed.Page.Through));
+        Assert.Equal(["a"], Keys((await hit.WaitAsync(Deadline)).Value!));
+        Reply<ChangesResult> missed = await miss.WaitAsync(Deadline);
+        Assert.Equal((0, At(4)), (missed.Value!.Count, missed.Value.Through));
     }
 
     [Theory]
@@ -368,10 +369,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     private LogPosition At(long sequence) => new(sequence == 0 ? 0 : Epoch, sequence);
 
     private async Task<ChangesResult> ReadAsync(ResumeToken since, ChangeFilter filter, TimeSpan wait = default) =>
-        (await WatchAsync(since, filter, wait)).Page!;
+        (await WatchAsync(since, filter, wait)).Value!;
 
-    private Task<WatchReply> WatchAsync(ResumeToken since, ChangeFilter filter, TimeSpan wait = default) =>
-        Node.WatchAsync(new ChangesQuery(since, wait, filter)).WaitAsync(Deadline);
+    private Task<Reply<ChangesResult>> WatchAsync(ResumeToken since, ChangeFilter filter, TimeSpan wait = default) =>
+        Node.Api.Primary.ReadChangesAsync(new ChangesQuery(since, wait, filter)).WaitAsync(Deadline);
 
     // Written before the node started, in epoch 1.
     private async Task SeedAsync(params string[] keys)
@@ -393,25 +394,13 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     {
         // Long enough that only calls that wait for a slot time out on a busy machine.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new Node(
-            settings,
-            _store,
-            _transport,
-            _scheduler,
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Settings = settings, Scheduler = _scheduler }.Build();
         _node.Start();
         await PutAsync(keys);
         if (keys.Length == 0)
         {
             // Wait until the node is the primary.
-            Assert.Equal(
-                ChangesOutcome.Page,
-                (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Outcome
-            );
+            Assert.Null((await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Refusal);
         }
     }
 

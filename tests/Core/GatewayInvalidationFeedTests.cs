@@ -26,16 +26,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     {
         // A primary without other nodes: its data is always current.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new Node(
-            settings,
-            _store,
-            _transport,
-            _scheduler,
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Settings = settings, Scheduler = _scheduler }.Build();
         _node.Start();
         await PutAsync("a");
     }

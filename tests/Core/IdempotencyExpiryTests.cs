@@ -126,7 +126,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         await PassUntilAsync(() => _store.State.Idempotency.Count == 0, TimeSpan.FromMinutes(1));
 
         Task AnnounceAsync(bool isSplitBrain) =>
-            _node.AnnounceAsync(
+            _node.Api.Peer.AnnounceAsync(
                 _node.KnownView! with
                 {
                     Epoch = _node.KnownView.Epoch + 1,
@@ -155,38 +155,33 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         await _node.WriteAsync(new Write("k", [1]));
         Assert.Equal(
             ["n", "k"],
-            (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Entries.Select(
+            (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Value!.Entries.Select(
                 static entry => entry.Key
             )
         );
         Assert.Equal(
             ["k", "n"],
-            (await _node.ListAsync(new ListQuery("", null, 10))).Keys.Select(static key => key.Key)
+            (await _node.ListAsync(new ListQuery("", null, 10))).Value!.Keys.Select(static key => key.Key)
         );
-        Assert.Equal(["k", "n"], (await _node.GetKeysAsync(null, null)).Keys);
-        Assert.Equal(2, (await _node.ListAsync(new ListQuery("", null, 10, Fields: ListFields.Count))).Count);
-        Assert.Equal(2, (await _node.PingAsync(write: false)).Keys);
+        Assert.Equal(["k", "n"], (await _node.Access.GetKeysAsync(null, null)).Value!.Keys);
+        Assert.Equal(2, (await _node.ListAsync(new ListQuery("", null, 10, Fields: ListFields.Count))).Value!.Count);
+        Assert.Equal(2, (await _node.Api.Peer.PingAsync(write: false)).Keys);
 
         MasterView view = _node.KnownView!;
         var request = new InvalidationRequest(view.Epoch, false, view.Timeline, new LogPosition(view.Epoch, 1));
-        InvalidationPage told = (await _node.GetInvalidationsAsync(request)).Page!;
+        InvalidationPage told = (await _node.Api.Primary.GetInvalidationsAsync(request)).Value!.Page;
         Assert.Equal((true, false, _store.State.Applied), (told.IsComplete, told.RequiresReset, told.Through));
         Assert.DoesNotContain(told.Changes, static change => SystemKeys.IsSystem(change.Key));
     }
 
     private void Start(NodeSettings? settings = null)
     {
-        _node = new Node(
-            settings ?? Settings,
-            _store,
-            _transport,
-            new NodeScheduler(),
-            _time,
-            new Random(1),
-            NullLogger<Node>.Instance,
-            meters: _meters
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport)
+        {
+            Settings = settings ?? Settings,
+            Time = _time,
+            Meters = _meters,
+        }.Build();
         _node.Start();
     }
 

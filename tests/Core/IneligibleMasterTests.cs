@@ -19,24 +19,19 @@ public sealed class IneligibleMasterTests
     {
         var pair = new FakePair();
         var store = new FailingStore();
-        var node = new Node(
-            new NodeSettings { Name = OneNode.Name, IsEligible = isEligible },
-            store,
-            pair,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        var node = new NodeBuilder(store, pair)
+        {
+            Settings = new NodeSettings { Name = OneNode.Name, IsEligible = isEligible },
+        }.Build();
         pair.View = new MasterView(2, Guid.NewGuid(), node.Id, null, OtherInSync: false);
         node.Start();
         await Eventually.TrueAsync(() => node.Role == NodeRole.Primary);
 
-        PingReply reply = await node.PingAsync(write: false);
+        PingReply reply = await node.Api.Peer.PingAsync(write: false);
 
         Assert.Equal(
             !isEligible,
-            reply.Warnings?.Any(static warning =>
+            reply.Details.Warnings?.Any(static warning =>
                 warning.Contains("despite Masters:Eligible=false", StringComparison.Ordinal)
             )
                 ?? false

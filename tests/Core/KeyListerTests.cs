@@ -6,6 +6,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -20,16 +21,7 @@ public sealed class KeyListerTests : IAsyncLifetime
 
     public Task InitializeAsync()
     {
-        _node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            _store,
-            _transport,
-            _scheduler,
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler }.Build();
         _node.Start();
         return Task.CompletedTask;
     }
@@ -55,7 +47,7 @@ public sealed class KeyListerTests : IAsyncLifetime
 
         foreach (string key in local)
         {
-            await _node.PutLocalAsync(null, key, [1], null);
+            await _node.Access.PutLocalAsync(null, key, [1], null);
         }
 
         (List<string> listed, int pages) = await ListAsync();
@@ -84,14 +76,14 @@ public sealed class KeyListerTests : IAsyncLifetime
     {
         await _node.WriteAsync(new Write("a", [1]));
         _store.Gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<KeysResult>[] asked =
+        Task<Reply<KeysResult>>[] asked =
         [
-            .. Enumerable.Range(0, KeyLister.MaxConcurrent).Select(_ => _node.GetKeysAsync(null)),
+            .. Enumerable.Range(0, KeyLister.MaxConcurrent).Select(_ => _node.Api.Named.GetKeysAsync(null)),
         ];
-        Assert.Equal(KeysOutcome.Busy, (await _node.GetKeysAsync(null)).Outcome);
+        Assert.Equal(RefusalCode.Busy, (await _node.Api.Named.GetKeysAsync(null)).Refusal?.Code);
         _store.Gate.SetResult();
-        Assert.All(await Task.WhenAll(asked), static page => Assert.Equal(["a"], page.Keys));
-        Assert.Equal(KeysOutcome.Page, (await _node.GetKeysAsync(null)).Outcome);
+        Assert.All(await Task.WhenAll(asked), static page => Assert.Equal(["a"], page.Value!.Keys));
+        Assert.Null((await _node.Api.Named.GetKeysAsync(null)).Refusal);
     }
 
     [Fact]
@@ -156,8 +148,9 @@ public sealed class KeyListerTests : IAsyncLifetime
         string? after = null;
         do
         {
-            KeysResult page = await ((INodeAccess)_node).GetKeysAsync(OneNode.Name, after);
-            Assert.Equal((KeysOutcome.Page, OneNode.Name), (page.Outcome, page.Node));
+            Reply<KeysResult> reply = await _node.Access.GetKeysAsync(OneNode.Name, after);
+            Assert.Equal((null, OneNode.Name), (reply.Refusal, reply.Node));
+            KeysResult page = reply.Value!;
             Assert.InRange(page.Keys.Sum(static key => key.Length), 0, KeyLister.MaxPageBytes);
             listed.AddRange(page.Keys);
             after = page.Next;

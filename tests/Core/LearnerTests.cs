@@ -26,22 +26,14 @@ public sealed class LearnerTests
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));
         var transport = new FakePair();
-        var node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            store,
-            transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        var node = new NodeBuilder(store, transport).Build();
         transport.View = new MasterView(2, Timeline, transport.Primary, node.Id, OtherInSync: false);
-        transport.OnStart = _ => new SyncStartReply(SyncKind.Changes, null);
+        transport.OnStart = _ => SyncKind.Changes;
         transport.OnChanges = request =>
             request.Since == 1
-                ? new SyncChangesReply(Changes(5, 9, At("b", 5)), false, null)
+                ? Changes(5, 9, At("b", 5))
                 // The page interrupts the sync. The learner continues under the next view.
-                : new SyncChangesReply(null, false, transport.View = transport.View with { Epoch = 3 });
+                : Refusal.NotPrimary(transport.View = transport.View with { Epoch = 3 });
         node.Start();
 
         await Eventually.TrueAsync(() => transport.Starts.Count >= 2);
@@ -63,23 +55,12 @@ public sealed class LearnerTests
         await store.StartSyncAsync(1, SyncKind.Full, Timeline);
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));
-        var node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            store,
-            transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        var node = new NodeBuilder(store, transport).Build();
         transport.View = new MasterView(2, Timeline, transport.Primary, node.Id, OtherInSync: false);
-        transport.OnStart = _ => new SyncStartReply(SyncKind.Changes, null);
+        transport.OnStart = _ => SyncKind.Changes;
 
         // The learner gets one page and repeats its request for the next one.
-        transport.OnChanges = request =>
-            request.Since == 1
-                ? new SyncChangesReply(Changes(5, 9, At("b", 5)), false, null)
-                : throw new TimeoutException();
+        transport.OnChanges = request => request.Since == 1 ? Changes(5, 9, At("b", 5)) : throw new TimeoutException();
         var applied = new LogPosition(1, 9);
         transport.OnPing = _ => new PingReply(
             transport.Primary,

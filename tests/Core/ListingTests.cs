@@ -20,16 +20,7 @@ public sealed class ListingTests : IAsyncLifetime
     {
         // Also on a busy machine.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(30) };
-        _node = new Node(
-            settings,
-            _store,
-            _transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
         _node.Start();
         await PutAsync("first", 1);
     }
@@ -49,15 +40,15 @@ public sealed class ListingTests : IAsyncLifetime
         List<int> pages = [];
         for (string? after = null; ; )
         {
-            ListResult page = await ListAsync(new ListQuery("v/", after, 1000, Fields: ListFields.Values));
-            seen.AddRange(page.Keys);
-            pages.Add(page.Keys.Length);
-            if (page.Next is null)
+            Reply<ListResult> page = await ListAsync(new ListQuery("v/", after, 1000, Fields: ListFields.Values));
+            seen.AddRange(page.Value!.Keys);
+            pages.Add(page.Value!.Keys.Length);
+            if (page.Value!.Next is null)
             {
                 break;
             }
 
-            after = page.Next;
+            after = page.Value!.Next;
         }
 
         Assert.Equal(keys, seen.Select(static key => key.Key));
@@ -70,8 +61,8 @@ public sealed class ListingTests : IAsyncLifetime
     {
         await PutAsync("w/1", 3 << 20);
         await PutAsync("w/2", 1);
-        ListResult page = await ListAsync(new ListQuery("w/", null, 1000, Fields: ListFields.Values));
-        Assert.Equal(("w/1", "w/1"), (Assert.Single(page.Keys).Key, page.Next));
+        Reply<ListResult> page = await ListAsync(new ListQuery("w/", null, 1000, Fields: ListFields.Values));
+        Assert.Equal(("w/1", "w/1"), (Assert.Single(page.Value!.Keys).Key, page.Value!.Next));
     }
 
     [Fact]
@@ -82,15 +73,15 @@ public sealed class ListingTests : IAsyncLifetime
         await PutAsync("x/3", 30, TimeSpan.FromTicks(1));
         await PutAsync("x/4", 40, TimeSpan.FromHours(1));
         await _node.WriteAsync(new Write("x/2", null));
-        ListResult values = await ListAsync(new ListQuery("x/", null, 10, Fields: ListFields.Values));
-        Assert.Equal(["x/1", "x/4"], values.Keys.Select(static key => key.Key));
-        Assert.Null(values.Keys[0].ExpiresAt);
-        Assert.True(values.Keys[1].ExpiresAt > DateTimeOffset.UtcNow);
-        ListResult count = await ListAsync(new ListQuery("x/", null, 10, Fields: ListFields.Count));
-        Assert.Equal((2, 50, null), (count.Count, count.ValueBytes, count.Next));
-        Assert.Empty(count.Keys);
-        ListResult rest = await ListAsync(new ListQuery("x/", "x/1", 10, Fields: ListFields.Count));
-        Assert.Equal((1, 40), (rest.Count, rest.ValueBytes));
+        Reply<ListResult> values = await ListAsync(new ListQuery("x/", null, 10, Fields: ListFields.Values));
+        Assert.Equal(["x/1", "x/4"], values.Value!.Keys.Select(static key => key.Key));
+        Assert.Null(values.Value!.Keys[0].ExpiresAt);
+        Assert.True(values.Value!.Keys[1].ExpiresAt > DateTimeOffset.UtcNow);
+        Reply<ListResult> count = await ListAsync(new ListQuery("x/", null, 10, Fields: ListFields.Count));
+        Assert.Equal((2, 50, null), (count.Value!.Count, count.Value!.ValueBytes, count.Value!.Next));
+        Assert.Empty(count.Value!.Keys);
+        Reply<ListResult> rest = await ListAsync(new ListQuery("x/", "x/1", 10, Fields: ListFields.Count));
+        Assert.Equal((1, 40), (rest.Value!.Count, rest.Value!.ValueBytes));
     }
 
     /// <summary>Each request scans a limited number of rows. Their counts add up to all keys.</summary>
@@ -110,20 +101,24 @@ public sealed class ListingTests : IAsyncLifetime
                     }
                 })
         );
-        ListResult first = await ListAsync(new ListQuery("y/", null, 1, Fields: ListFields.Count));
-        Assert.InRange(first.Count, 1, 16 * HeaderScan.MaxRows);
-        Assert.NotNull(first.Next);
-        ListResult second = await ListAsync(new ListQuery("y/", first.Next, 1, Fields: ListFields.Count));
+        Reply<ListResult> first = await ListAsync(new ListQuery("y/", null, 1, Fields: ListFields.Count));
+        Assert.InRange(first.Value!.Count, 1, 16 * HeaderScan.MaxRows);
+        Assert.NotNull(first.Value!.Next);
+        Reply<ListResult> second = await ListAsync(new ListQuery("y/", first.Value!.Next, 1, Fields: ListFields.Count));
         Assert.Equal(
             (Keys, 2L * Keys, null),
-            (first.Count + second.Count, first.ValueBytes + second.ValueBytes, second.Next)
+            (
+                first.Value!.Count + second.Value!.Count,
+                first.Value!.ValueBytes + second.Value!.ValueBytes,
+                second.Value!.Next
+            )
         );
     }
 
-    private async Task<ListResult> ListAsync(ListQuery query)
+    private async Task<Reply<ListResult>> ListAsync(ListQuery query)
     {
-        ListResult page = await _node.ListAsync(query);
-        Assert.True(page.IsAvailable, page.Detail);
+        Reply<ListResult> page = await _node.ListAsync(query);
+        Assert.True(page.Value is not null, page.Refusal?.Text);
         return page;
     }
 

@@ -5,6 +5,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -176,30 +177,26 @@ public sealed class MultiGetTests : IAsyncLifetime
         await PutAsync("a", MiB); // too long for a read without waiting
         _store.Gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _store.AtGate = 0;
-        Task<SnapshotReply>[] asked =
+        Task<Reply<Entry?[]>>[] asked =
         [
             .. Enumerable
                 .Range(0, PrimaryReads.MaxSnapshots)
-                .Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
+                .Select(_ => _node.Api.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
         ];
         Assert.Equal(
-            SnapshotStatus.Busy,
-            (await _node.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Status
+            RefusalCode.Busy,
+            (await _node.Api.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Refusal?.Code
         );
         Assert.Equal(PrimaryReads.MaxSnapshots, _store.AtGate);
         _store.Gate.SetResult();
-        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
-            Assert.Equal(SnapshotStatus.Read, reply.Status)
-        );
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply => Assert.Null(reply.Refusal));
         asked =
         [
             .. Enumerable
                 .Range(0, 4 * PrimaryReads.MaxSnapshots)
-                .Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
+                .Select(_ => _node.Api.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
         ];
-        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
-            Assert.Equal(SnapshotStatus.Read, reply.Status)
-        );
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply => Assert.Null(reply.Refusal));
     }
 
     [Fact]
@@ -210,10 +207,10 @@ public sealed class MultiGetTests : IAsyncLifetime
             await PutAsync(key, 600_000);
         }
 
-        ReadResult[] first = await _node.GetManyAsync(new MultiGetRequest(["none", "a", "b", "c"]));
+        ReadResult[] first = await _node.ReadFirstAsync(new MultiGetRequest(["none", "a", "b", "c"]));
         Assert.Equal([ReadOutcome.NotFound, ReadOutcome.Found], first.Select(static result => result.Outcome));
         Assert.NotNull(first[1].Origin);
-        ReadResult[] least = await _node.GetManyAsync(new MultiGetRequest(["b", "c"]));
+        ReadResult[] least = await _node.ReadFirstAsync(new MultiGetRequest(["b", "c"]));
         Assert.Equal("b", Assert.Single(least).Entry!.Key);
     }
 
@@ -259,16 +256,7 @@ public sealed class MultiGetTests : IAsyncLifetime
             MinInSync = minInSync,
             ReplyTimeout = replyTimeout ?? TimeSpan.FromSeconds(10),
         };
-        _node = new Node(
-            settings,
-            _store,
-            _transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
         _node.Start();
     }
 }

@@ -33,17 +33,16 @@ public sealed class NodeComparisonTests
                     Node(0) with
                     {
                         Role = NodeRole.Primary,
-                        LiveBytes = 1 << 30,
+                        Details = Node(0).Details with { LiveBytes = 1 << 30 },
                     },
                     Node(1) with
                     {
-                        FreeBytes = free,
-                        LiveBytes = own,
+                        Details = Node(1).Details with { FreeBytes = free, LiveBytes = own },
                         IsEligible = isEligible,
                     },
                     Node(2) with
                     {
-                        FreeBytes = null,
+                        Details = Node(2).Details with { FreeBytes = null },
                     },
                 ])
                 .Split(", so")[0]
@@ -61,8 +60,9 @@ public sealed class NodeComparisonTests
             0,
             false,
             null,
-            NodeRole.Cache,
-            Clock: DateTimeOffset.UnixEpoch.AddSeconds(seconds),
-            FreeBytes: Plenty
-        );
+            NodeRole.Cache
+        )
+        {
+            Details = new(Clock: DateTimeOffset.UnixEpoch.AddSeconds(seconds), FreeBytes: Plenty),
+        };
 }

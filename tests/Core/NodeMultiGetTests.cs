@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -37,21 +38,13 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             ReplyTimeout = replyTimeout,
             WhoHasTimeout = TimeSpan.FromMilliseconds(1),
         };
-        _node = new Node(
-            settings,
-            _store,
-            _pair,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        _node = new NodeBuilder(_store, _pair) { Settings = settings }.Build();
         _pair.View = new MasterView(2, Timeline, _pair.Primary, null, OtherInSync: false);
         _pair.OnFollow = _ =>
         {
             _isTold = true;
             return new InvalidationReply(
-                _pair.View,
+                _pair.View!,
                 new InvalidationPage(Timeline, [], Point(1), IsComplete: true, RequiresReset: false, TimeSpan.Zero)
             );
         };
@@ -96,10 +89,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     [Fact]
     public async Task While_the_masters_are_missing_the_status_counts_no_cached_keys()
     {
-        ClusterStatus status = await _node.GetStatusAsync(); // the primary answers no ping
+        ClusterStatus status = await _node.Access.GetStatusAsync(); // the primary answers no ping
 
         Assert.Equal(0, status.Nodes.Single(static node => node.Reachable).Keys);
-        Assert.Equal(1, (await _node.PingAsync(write: false)).Keys);
+        Assert.Equal(1, (await _node.Api.Peer.PingAsync(write: false)).Keys);
     }
 
     [Fact]
@@ -118,7 +111,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         MultiGetResult result = await ReadAsync(new ReadOptions(NoStore: true), keys);
         Assert.Equal((83, 83), (result.Entries.Count, result.Next));
         Assert.Equal([256], _pair.FetchCalls);
-        Assert.Equal(0, (await _node.PingAsync(write: false)).Keys - 1);
+        Assert.Equal(0, (await _node.Api.Peer.PingAsync(write: false)).Keys - 1);
     }
 
     [Theory]
@@ -198,7 +191,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     public async Task A_strong_read_collects_one_state_of_the_primary()
     {
         Entry?[] all = [Made("a", 1), null, Made("b", 2), Made("c", 3)];
-        _pair.OnSnapshot = _ => new SnapshotReply(SnapshotStatus.Read, all, "p");
+        _pair.OnSnapshot = _ => new Reply<Entry?[]>(all, Node: "p");
         MultiGetResult result = await ReadAsync(new ReadOptions(IsStrong: true), "a", "none", "b", "c");
         Assert.Equal(all, result.Entries);
         Assert.Equal(
@@ -206,12 +199,12 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             (result.Read.ForwardReason, result.Read.Node, result.Next)
         );
 
-        _pair.OnSnapshot = _ => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, "p");
+        _pair.OnSnapshot = _ => Refusal.Busy(RefusalText.TooManySnapshots);
         Assert.Equal(
             ReadOutcome.Busy,
             (await _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))).Read.Outcome
         );
-        _pair.OnSnapshot = _ => SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, "p", _pair.View);
+        _pair.OnSnapshot = _ => Refusal.NotPrimary(_pair.View);
         MultiGetResult nobody = await _node
             .ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))
             .AsTask()
@@ -231,7 +224,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         {
             keysOfCalls.Add(query.Keys.Length);
             Entry?[] entries = [.. query.Keys.Take(entriesInReply).Select(static key => Made(key, 1))];
-            return new SnapshotReply(SnapshotStatus.Read, entries, "p");
+            return new Reply<Entry?[]>(entries, Node: "p");
         };
         string[][] reads = [.. Enumerable.Range(0, 52).Select(KeysOfRead)];
 
@@ -261,7 +254,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         {
             keysOfCalls.Add(query.Keys.Length);
             Entry?[] entries = [.. query.Keys.Select(key => Made(key, key == "0-0" ? firstValueBytes : 0))];
-            return new SnapshotReply(SnapshotStatus.Read, entries, "p");
+            return new Reply<Entry?[]>(entries, Node: "p");
         };
 
         // The first reads have a call each. The twelve reads behind them form one batch, and ten fit into its first
@@ -319,7 +312,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         {
             // Another client has just deleted the key.
             _pair.OnFollow = _ => new InvalidationReply(
-                _pair.View,
+                _pair.View!,
                 new InvalidationPage(
                     Timeline,
                     [new ChangedKey("p/1", Point(2))],
@@ -406,7 +399,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         await isOnItsWay.Task.WaitAsync(Deadline);
         _store.FailsWrites = true;
         await Assert.ThrowsAsync<StoreFailedException>(() =>
-            _node.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
+            _node.Access.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
         );
         PrefixDeleteResult result = await deleting.WaitAsync(Deadline);
         Assert.Equal((WriteOutcome.Unknown, 5L), (result.Outcome, result.Deleted));

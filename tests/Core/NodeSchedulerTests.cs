@@ -1,4 +1,9 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Replication;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
 
@@ -9,6 +14,31 @@ public sealed class NodeSchedulerTests
 
     [ThreadStatic]
     private static bool _isInTask;
+
+    [Fact]
+    public async Task A_part_of_a_node_throws_if_it_is_used_outside_of_the_scheduler()
+    {
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
+        var context = new NodeContext
+        {
+            Settings = new NodeSettings { Name = OneNode.Name },
+            Services = new NodeServices(),
+            Store = store,
+            Transport = new OneNode(),
+            Scheduler = new NodeScheduler(),
+            Time = TimeProvider.System,
+            Random = new Random(1),
+            Log = NullLogger.Instance,
+            Events = EventRecorder.None,
+            Instruments = new NodeInstruments(OneNode.Name, null),
+            Self = new MasterId(OneNode.Name, store.Id, Guid.NewGuid()),
+            Fail = static exception => Assert.Fail($"{exception}"),
+        };
+        var views = new ViewTracker(context, onActiveChanged: static _ => { });
+
+        Assert.Throws<InvalidOperationException>(() => views.Adopt(view: null));
+        await context.RunOnSchedulerAsync(() => views.Adopt(view: null));
+    }
 
     [Fact]
     public async Task Tasks_of_many_callers_run_one_at_a_time_and_those_of_one_caller_in_order()

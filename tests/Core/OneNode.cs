@@ -6,7 +6,7 @@ namespace Diststore.Core.Tests;
 /// <summary>A cluster of one node, which records the datagrams that it sends.</summary>
 internal sealed class OneNode() : SingleNodeTransport(Name, TimeProvider.System, new Random(2))
 {
-    public const string Name = "a";
+    public const string Name = NodeBuilder.DefaultName;
 
     /// <summary>Datagrams that were sent to single nodes.</summary>
     public ConcurrentQueue<(string Node, byte[] Datagram)> Sent { get; } = new();

@@ -23,16 +23,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     {
         // The outcome of a write may take four times as long. The tests write thousands at once.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = Deadline / 4 };
-        _node = new Node(
-            settings,
-            _store,
-            _transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
         _node.Start();
         return Task.CompletedTask;
     }
@@ -114,7 +105,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     public async Task A_page_for_another_epoch_deletes_nothing()
     {
         await PutAsync(["p/1"]);
-        PrefixDeleteReply reply = await _node.DeletePrefixPageAsync(
+        PrefixDeleteReply reply = await _node.Api.Primary.DeletePrefixPageAsync(
             new PrefixDeleteRequest(_node.KnownView!.Epoch + 1, "p/", null, 10)
         );
         Assert.Equal((WriteOutcome.NotPrimary, 0), (reply.Status, reply.Deleted));
@@ -157,7 +148,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         _node.DeleteAsync(new PrefixDelete(prefix, limit)).AsTask().WaitAsync(Deadline);
 
     private async Task<IEnumerable<string>> KeysAsync() =>
-        (await _node.ListAsync(new ListQuery("", null, 1000))).Keys.Select(static key => key.Key);
+        (await _node.ListAsync(new ListQuery("", null, 1000))).Value!.Keys.Select(static key => key.Key);
 
     private async Task PutAsync(IReadOnlyList<string> keys)
     {

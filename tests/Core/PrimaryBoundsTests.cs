@@ -5,6 +5,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
@@ -101,21 +102,21 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1);
         LogPosition written = (await WriteAsync(node, "key", 1)).Version;
 
-        WatchReply over = await node.WatchAsync(
+        Reply<ChangesResult> over = await node.Api.Primary.ReadChangesAsync(
             new ChangesQuery(new LogPosition(written.Epoch - 1, written.Sequence + 1000), TimeSpan.Zero)
         );
-        WatchReply ahead = await node.WatchAsync(
+        Reply<ChangesResult> ahead = await node.Api.Primary.ReadChangesAsync(
             new ChangesQuery(written with { Sequence = written.Sequence + 1000 }, TimeSpan.Zero)
         );
 
-        WatchReply lost = await node.WatchAsync(
+        Reply<ChangesResult> lost = await node.Api.Primary.ReadChangesAsync(
             new ChangesQuery(new LogPosition(written.Epoch + 1000, 1), TimeSpan.Zero)
         );
 
-        Assert.True(over.HasResumeTokenExpired);
-        Assert.True(lost.HasResumeTokenExpired); // no primary had that epoch
-        Assert.False(ahead.HasResumeTokenExpired);
-        Assert.Empty(ahead.Page!.Entries);
+        Assert.Equal(RefusalCode.Gone, over.Refusal?.Code);
+        Assert.Equal(RefusalCode.Gone, lost.Refusal?.Code); // no primary had that epoch
+        Assert.Null(ahead.Refusal);
+        Assert.Empty(ahead.Value!.Entries);
     }
 
     [Fact]
@@ -124,7 +125,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1, maxStaleness: TimeSpan.FromHours(1));
         await WriteAsync(node, "key", 1);
 
-        WriteResult result = await node.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
+        WriteResult result = await node.Api.Named.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
 
         Assert.Equal(WriteOutcome.Created, result.Outcome);
     }
@@ -160,21 +161,15 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
 
     private Node Start(int minInSync, TimeSpan? maxStaleness = null)
     {
-        _node = new Node(
-            new NodeSettings
+        _node = new NodeBuilder(_store, _transport)
+        {
+            Settings = new NodeSettings
             {
                 Name = OneNode.Name,
                 MinInSync = minInSync,
                 MaxStaleness = maxStaleness ?? TimeSpan.FromSeconds(1),
             },
-            _store,
-            _transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        }.Build();
         _node.Start();
         return _node;
     }

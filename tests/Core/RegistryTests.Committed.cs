@@ -58,10 +58,10 @@ public sealed partial class RegistryTests
             (await _registry.CheckStorageAsync()).OlderStore
         );
 
-        OperatorReply refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: false);
-        Assert.Equal((RoleOutcome.Refused, view), (refused.Outcome, _nodes.View));
-        Assert.StartsWith("acknowledged writes may be lost", refused.Detail, StringComparison.Ordinal);
-        Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
+        RoleResult refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: false);
+        Assert.Equal((RefusalCode.NotAllowed, view), (refused.Refusal?.Code, _nodes.View));
+        Assert.StartsWith("acknowledged writes may be lost", refused.Refusal?.Text, StringComparison.Ordinal);
+        Assert.True((await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).IsDone);
         Assert.Equal(older.Id, _nodes.View!.Primary);
         Assert.Null((await _registry.CheckStorageAsync()).OlderStore);
     }
@@ -81,8 +81,8 @@ public sealed partial class RegistryTests
         await ReturnOlderAsync();
         FakeNode a = _nodes.Add("a", keys: 20, _nodes.View!.Primary.StoreId);
         a.Timeline = _nodes.View.Timeline;
-        OperatorReply refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
-        Assert.Contains("a was in sync and answers", refused.Detail, StringComparison.Ordinal);
+        RoleResult refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
+        Assert.Contains("a was in sync and answers", refused.Refusal?.Text, StringComparison.Ordinal);
 
         await RoundAsync();
         Assert.Equal(a.Id, _nodes.View.Primary);

@@ -40,8 +40,8 @@ public sealed partial class RegistryTests
         Assert.Equal((b.Id, null), (first.Primary, first.Other));
 
         b.IsSilent = true;
-        OperatorReply refused = await _registry.ForceElectionAsync("a", acceptsDataLoss: true);
-        Assert.Equal((RoleOutcome.Refused, first), (refused.Outcome, _nodes.View));
+        RoleResult refused = await _registry.ForceElectionAsync("a", acceptsDataLoss: true);
+        Assert.Equal((RefusalCode.NotAllowed, first), (refused.Refusal?.Code, _nodes.View));
     }
 
     [Fact]
@@ -61,8 +61,11 @@ public sealed partial class RegistryTests
         Foreign("c", keys: 9);
         a.IsSilent = true;
 
-        Assert.Equal(RoleOutcome.UnknownNode, (await _registry.ForceElectionAsync("c", acceptsDataLoss: true)).Outcome);
-        Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
+        Assert.Equal(
+            RefusalCode.UnknownNode,
+            (await _registry.ForceElectionAsync("c", acceptsDataLoss: true)).Refusal?.Code
+        );
+        Assert.True((await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).IsDone);
         Assert.Equal((b.Id, _nodes.Cluster), (_nodes.View!.Primary, _nodes.View.ClusterIdentity));
     }
 
@@ -133,7 +136,7 @@ public sealed partial class RegistryTests
         await RoundAsync();
         Assert.True(_nodes.View!.IsSplitBrain);
 
-        Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
+        Assert.True((await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).IsDone);
         Assert.Equal(
             (b.Id, false, _nodes.Cluster),
             (_nodes.View.Primary, _nodes.View.IsSplitBrain, _nodes.View.ClusterIdentity)

@@ -142,15 +142,16 @@ public sealed partial class RegistryTests
             return View;
         }
 
-        public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) => throw new NotSupportedException();
+        public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) =>
+            throw new NotSupportedException();
 
-        public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
+        public NodeApi NodeThrough(string relay, string node) => throw new NotSupportedException();
 
-        public IPeer Peer(string node)
+        public NodeApi Node(string node)
         {
             IPeer peer = DispatchProxy.Create<IPeer, PeerProxy>();
             ((PeerProxy)(object)peer).Node = _nodes[node];
-            return peer;
+            return new NodeApi(peer, Primary: null!, Replica: null!, SyncSource: null!, Named: null!);
         }
 
         public void Multicast(ReadOnlySpan<byte> datagram) => throw new NotSupportedException();

@@ -101,7 +101,7 @@ public sealed partial class RegistryTests
         MasterView view = _nodes.View;
         Assert.Equal(("b", null), (view.RestartGrace?.Name, view.Maintenance));
 
-        Assert.Equal(RoleOutcome.Done, (await registry.StartMaintenanceAsync("a", TimeSpan.Zero)).Outcome);
+        Assert.True((await registry.StartMaintenanceAsync("a", TimeSpan.Zero)).IsDone);
         Assert.Equal(view, _nodes.View);
     }
 
@@ -135,15 +135,15 @@ public sealed partial class RegistryTests
     public async Task A_maintenance_sets_the_time_of_the_restart_grace()
     {
         MasterRegistry registry = Pair(TimeSpan.Zero);
-        OperatorReply reply = await registry.StartMaintenanceAsync("b", TimeSpan.FromMinutes(10));
-        Assert.Equal(RoleOutcome.Done, reply.Outcome);
+        RoleResult reply = await registry.StartMaintenanceAsync("b", TimeSpan.FromMinutes(10));
+        Assert.True(reply.IsDone);
         await RoundsAsync(registry, 10);
 
         await LeaveAsync(registry, _nodes["b"]);
         Assert.InRange(_nodes.View!.RestartGrace!.Duration, TimeSpan.FromMinutes(9.9), TimeSpan.FromMinutes(10));
 
         // The master does not return.
-        Assert.Equal(RoleOutcome.Done, (await registry.StartMaintenanceAsync("b", TimeSpan.Zero)).Outcome);
+        Assert.True((await registry.StartMaintenanceAsync("b", TimeSpan.Zero)).IsDone);
         await RoundsAsync(registry, 2);
         Assert.Equal(_nodes["c"].Id, _nodes.View.Other);
         Assert.Null(_nodes.View.Maintenance);
@@ -167,13 +167,13 @@ public sealed partial class RegistryTests
     }
 
     [Theory]
-    [InlineData("c", RoleOutcome.Refused)]
-    [InlineData("typo", RoleOutcome.UnknownNode)]
-    public async Task Only_a_master_can_be_in_maintenance(string node, RoleOutcome outcome)
+    [InlineData("c", RefusalCode.NotAllowed)]
+    [InlineData("typo", RefusalCode.UnknownNode)]
+    public async Task Only_a_master_can_be_in_maintenance(string node, RefusalCode outcome)
     {
         MasterRegistry registry = Pair(TimeSpan.Zero);
         MasterView view = _nodes.View!;
-        Assert.Equal(outcome, (await registry.StartMaintenanceAsync(node, TimeSpan.FromSeconds(1))).Outcome);
+        Assert.Equal(outcome, (await registry.StartMaintenanceAsync(node, TimeSpan.FromSeconds(1))).Refusal?.Code);
         Assert.Equal(view, _nodes.View);
     }
 
@@ -233,10 +233,10 @@ public sealed partial class RegistryTests
     public async Task No_maintenance_begins_if_writes_need_two_masters()
     {
         MasterRegistry registry = Pair(Grace, minInSync: 2);
-        OperatorReply reply = await registry.StartMaintenanceAsync("b", TimeSpan.FromMinutes(10));
-        Assert.Equal(RoleOutcome.Refused, reply.Outcome);
-        Assert.Contains("Masters:MinInSync=2", reply.Detail, StringComparison.Ordinal);
-        Assert.Equal(RoleOutcome.Done, (await registry.StartMaintenanceAsync("b", TimeSpan.Zero)).Outcome);
+        RoleResult reply = await registry.StartMaintenanceAsync("b", TimeSpan.FromMinutes(10));
+        Assert.Equal(RefusalCode.NotAllowed, reply.Refusal?.Code);
+        Assert.Contains("Masters:MinInSync=2", reply.Refusal?.Text, StringComparison.Ordinal);
+        Assert.True((await registry.StartMaintenanceAsync("b", TimeSpan.Zero)).IsDone);
     }
 
     private MasterRegistry Pair(TimeSpan grace, int minInSync = 1)

@@ -162,10 +162,10 @@ public sealed partial class RegistryTests
         MasterView view = _nodes.Store(a, null, inSync: false);
         (a.Misses, a.CannotWrite) = (2 * missed, cannotWrite); // a ping each for writing and for reading
 
-        OperatorReply reply = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
+        RoleResult reply = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
 
-        Assert.Equal(RoleOutcome.Refused, reply.Outcome);
-        Assert.Contains("a was in sync and answers", reply.Detail, StringComparison.Ordinal);
+        Assert.Equal(RefusalCode.NotAllowed, reply.Refusal?.Code);
+        Assert.Contains("a was in sync and answers", reply.Refusal?.Text, StringComparison.Ordinal);
         Assert.Equal(view, _nodes.View);
     }
 
@@ -178,19 +178,19 @@ public sealed partial class RegistryTests
         MasterView lost = _nodes.Store(a, b, inSync: true);
         _nodes.View = null;
         (a.Remembers, b.Remembers, c.Remembers) = (lost, lost, lost);
-        OperatorReply both = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
-        Assert.Equal(RoleOutcome.Refused, both.Outcome); // it is taken up by itself
+        RoleResult both = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
+        Assert.Equal(RefusalCode.NotAllowed, both.Refusal?.Code); // it is taken up by itself
 
         a.IsSilent = true;
         await _registry.TickAsync();
         Assert.Null(_nodes.View);
-        OperatorReply other = await _registry.ForceElectionAsync("c", acceptsDataLoss: true);
-        Assert.Equal(RoleOutcome.Refused, other.Outcome);
-        Assert.Contains("b was in sync and answers; choose that node", other.Detail, StringComparison.Ordinal);
-        OperatorReply unsure = await _registry.ForceElectionAsync("b", acceptsDataLoss: false);
-        Assert.Equal(RoleOutcome.Refused, unsure.Outcome);
+        RoleResult other = await _registry.ForceElectionAsync("c", acceptsDataLoss: true);
+        Assert.Equal(RefusalCode.NotAllowed, other.Refusal?.Code);
+        Assert.Contains("b was in sync and answers; choose that node", other.Refusal?.Text, StringComparison.Ordinal);
+        RoleResult unsure = await _registry.ForceElectionAsync("b", acceptsDataLoss: false);
+        Assert.Equal(RefusalCode.NotAllowed, unsure.Refusal?.Code);
 
-        Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
+        Assert.True((await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).IsDone);
         Assert.Equal(b.Id, _nodes.View!.Primary);
         Assert.NotEqual(lost.Timeline, _nodes.View.Timeline);
         Assert.True(_nodes.View.Epoch >= lost.Epoch + 11_000); // beyond an unseen restart of all masters
@@ -204,9 +204,9 @@ public sealed partial class RegistryTests
         _nodes.Store(a, null, inSync: false);
         a.IsSilent = true;
 
-        OperatorReply reply = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
+        RoleResult reply = await _registry.ForceElectionAsync("b", acceptsDataLoss: true);
 
-        Assert.Equal((RoleOutcome.Done, b.Id), (reply.Outcome, _nodes.View!.Primary));
+        Assert.Equal((true, b.Id), (reply.IsDone, _nodes.View!.Primary));
     }
 
     [Fact]
@@ -308,7 +308,7 @@ public sealed partial class RegistryTests
         FakeNode b = _nodes.Add("b", keys: 1);
         MasterView view = _nodes.Store(_nodes["a"], null, inSync: false);
         _nodes["a"].IsSilent = true;
-        Task<OperatorReply> forcing = _registry.ForceElectionAsync("b", acceptsDataLoss: true);
+        Task<RoleResult> forcing = _registry.ForceElectionAsync("b", acceptsDataLoss: true);
         Assert.False(forcing.IsCompleted); // it asks the silent node again
         _nodes.View = view;
         for (int i = 0; i < FailureDetector.MissedPingsLimit; i++)
@@ -316,7 +316,7 @@ public sealed partial class RegistryTests
             _time.Advance(TimeSpan.FromSeconds(1));
         }
 
-        Assert.Equal(RoleOutcome.Done, (await forcing).Outcome);
+        Assert.True((await forcing).IsDone);
         Assert.Equal(b.Id, _nodes.View!.Primary);
     }
 

@@ -32,7 +32,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
             1,
             new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0)
         );
-        _node = new Node(_settings, store, _pair, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
+        _node = new NodeBuilder(store, _pair) { Settings = _settings, Time = _time }.Build();
         _pair.View = new MasterView(2, timeline, _pair.Primary, _node.Id, OtherInSync: true);
         _pair.OnFetch = _ => new FetchReply(FetchStatus.NotFound);
     }
@@ -53,13 +53,13 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     {
         await StartAsync(sendsClock: true);
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("key")).Outcome);
-        Assert.Equal(ReadOutcome.Found, (await _node.GetLocalAsync("key")).Outcome);
+        Assert.Equal(ReadOutcome.Found, (await _node.Api.Named.GetLocalAsync("key")).Outcome);
 
         Assert.Equal(TimeSpan.FromSeconds(Seconds), (await _node.GetAsync("key")).RemainingTimeToLive);
 
         _time.Advance(TimeSpan.FromSeconds(Seconds - 1));
         Assert.Equal(TimeSpan.FromSeconds(1), (await _node.GetAsync("key")).RemainingTimeToLive);
-        FetchReply? fetched = (await ((IPeer)_node).FetchAsync([new FetchRequest("key", TimeSpan.FromHours(1))]))[0];
+        FetchReply? fetched = (await _node.Api.Peer.FetchAsync([new FetchRequest("key", TimeSpan.FromHours(1))]))[0];
         Assert.Equal((FetchStatus.Found, TimeSpan.FromSeconds(1)), (fetched?.Status, fetched?.RemainingTimeToLive));
         Assert.Empty(_pair.Fetches);
 
@@ -76,7 +76,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         Assert.Equal(ReadOutcome.NotFound, (await _node.GetAsync("key")).Outcome);
 
         Assert.Single(_pair.Fetches);
-        Assert.Equal(ReadOutcome.Unavailable, (await _node.GetLocalAsync("key")).Outcome);
+        Assert.Equal(ReadOutcome.Unavailable, (await _node.Api.Named.GetLocalAsync("key")).Outcome);
     }
 
     private async Task StartAsync(bool sendsClock)
@@ -100,6 +100,6 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         await Eventually.TrueAsync(() => hasPolled);
 
         // The node answers this read after its first poll.
-        await _node.GetLocalAsync("key");
+        await _node.Api.Named.GetLocalAsync("key");
     }
 }

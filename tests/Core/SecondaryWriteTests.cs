@@ -30,20 +30,15 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
             1,
             new ChangePage([], 1, IsComplete: true, start, new EpochHistory([new EpochStart(1, 1)]), 0)
         );
-        _node = new Node(
-            new NodeSettings
+        _node = new NodeBuilder(_store, _pair)
+        {
+            Settings = new NodeSettings
             {
                 Name = OneNode.Name,
                 MaxStaleness = TimeSpan.FromHours(1),
                 ReplyTimeout = TimeSpan.FromMilliseconds(200),
             },
-            _store,
-            _pair,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
+        }.Build();
         MasterView view = _pair.View = new MasterView(2, timeline, _pair.Primary, _node.Id, OtherInSync: true);
         bool hasPolled = false;
         _pair.OnFollow = request =>
@@ -63,9 +58,11 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
             [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))],
             DateTimeOffset.UnixEpoch
         );
-        ReplicateReply reply = await _node.ReplicateAsync(new ReplicateRequest(view, _node.Id, _batch, start));
+        ReplicateReply reply = await _node.Api.Replica.ReplicateAsync(
+            new ReplicateRequest(view, _node.Id, _batch, start)
+        );
         Assert.Equal(_batch.Last, reply.Persisted);
-        _pair.OnWrite = _ => new WriteReply(WriteOutcome.Created, _batch.Last, view);
+        _pair.OnWrite = _ => new WriteReply(new(WriteOutcome.Created, _batch.Last, Node: "", Timeline: view.Timeline));
     }
 
     public async Task DisposeAsync()
@@ -83,12 +80,14 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
     public async Task A_client_reads_what_it_has_written(int index, bool isReplay)
     {
         Entry written = _batch.Entries[index];
-        _pair.OnWrite = _ => new WriteReply(WriteOutcome.Created, written.Version, _pair.View, IsReplay: isReplay);
-        Assert.Null((await _node.GetLocalAsync(written.Key)).Entry);
+        _pair.OnWrite = _ => new WriteReply(
+            new(WriteOutcome.Created, written.Version, Node: "", Timeline: _pair.View!.Timeline, IsReplay: isReplay)
+        );
+        Assert.Null((await _node.Api.Named.GetLocalAsync(written.Key)).Entry);
 
         Assert.Equal(WriteOutcome.Created, (await WriteAsync()).Outcome);
 
-        Assert.Equal(written.Version, (await _node.GetLocalAsync(written.Key)).Entry?.Version);
+        Assert.Equal(written.Version, (await _node.Api.Named.GetLocalAsync(written.Key)).Entry?.Version);
         Assert.Empty(_pair.Fetches);
     }
 

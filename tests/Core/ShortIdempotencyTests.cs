@@ -148,16 +148,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
 
     private void Start()
     {
-        _node = new Node(
-            Scaled,
-            _store,
-            _transport,
-            new NodeScheduler(),
-            _time,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Settings = Scaled, Time = _time }.Build();
         _node.Start();
     }
 }

@@ -28,16 +28,7 @@ public sealed class SnapshotPassTests : IAsyncLifetime
     public Task InitializeAsync()
     {
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        _node = new Node(
-            Settings,
-            store,
-            _transport,
-            new NodeScheduler(),
-            _time,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(store, _transport) { Settings = Settings, Time = _time }.Build();
         _node.Start();
         return Task.CompletedTask;
     }
@@ -51,13 +42,13 @@ public sealed class SnapshotPassTests : IAsyncLifetime
         await PutAsync("b", 1);
         await DeleteAsync("a");
         await ForgetAsync();
-        Assert.Equal(ChangesOutcome.Gone, (await ReadAsync(new LogPosition(_node.KnownView!.Epoch, 1))).Outcome);
+        Assert.Equal(RefusalCode.Gone, (await ReadAsync(new LogPosition(_node.KnownView!.Epoch, 1))).Refusal?.Code);
 
-        ChangesResult page = await ReadAsync(ResumeToken.Start);
+        Reply<ChangesResult> page = await ReadAsync(ResumeToken.Start);
 
-        Assert.Equal(["b"], page.Entries.Select(static entry => entry.Key));
-        Assert.Equal(page.Through, page.TokenAt(page.Through).Position);
-        Assert.Equal(ChangesOutcome.Page, (await ReadAsync(page.TokenAt(page.Through))).Outcome);
+        Assert.Equal(["b"], page.Value!.Entries.Select(static entry => entry.Key));
+        Assert.Equal(page.Value!.Through, page.Value!.TokenAt(page.Value!.Through).Position);
+        Assert.Null((await ReadAsync(page.Value!.TokenAt(page.Value!.Through))).Refusal);
     }
 
     [Fact]
@@ -69,16 +60,16 @@ public sealed class SnapshotPassTests : IAsyncLifetime
             await PutAsync($"k{i}", LongBytes);
         }
 
-        ChangesResult first = await ReadAsync(ResumeToken.Start);
-        ResumeToken second = first.TokenAt(first.Through);
+        Reply<ChangesResult> first = await ReadAsync(ResumeToken.Start);
+        ResumeToken second = first.Value!.TokenAt(first.Value!.Through);
         Assert.NotEqual(LogPosition.Zero, second.SnapshotThrough);
 
         // The snapshot reports a delete that happens meanwhile, as long as its tombstone is kept.
         await DeleteAsync("k5");
-        Assert.Equal(ChangesOutcome.Page, (await ReadAsync(second)).Outcome);
+        Assert.Null((await ReadAsync(second)).Refusal);
 
         await ForgetAsync();
-        Assert.Equal(ChangesOutcome.Gone, (await ReadAsync(second)).Outcome);
+        Assert.Equal(RefusalCode.Gone, (await ReadAsync(second)).Refusal?.Code);
     }
 
     [Fact]
@@ -95,15 +86,15 @@ public sealed class SnapshotPassTests : IAsyncLifetime
         ResumeToken token = ResumeToken.Start;
         for (int pages = 0; pages < 10; pages++)
         {
-            ChangesResult page = await ReadAsync(token);
-            Assert.Equal(ChangesOutcome.Page, page.Outcome);
-            if (page.Entries.Length == 0)
+            Reply<ChangesResult> page = await ReadAsync(token);
+            Assert.Null(page.Refusal);
+            if (page.Value!.Entries.Length == 0)
             {
                 break;
             }
 
-            seen.AddRange(page.Entries.Select(static entry => entry.Key));
-            token = page.TokenAt(page.Through);
+            seen.AddRange(page.Value!.Entries.Select(static entry => entry.Key));
+            token = page.Value!.TokenAt(page.Value!.Through);
         }
 
         Assert.Equal(["k1", "k2", "k3", "k4", "k5"], seen);
@@ -123,6 +114,6 @@ public sealed class SnapshotPassTests : IAsyncLifetime
         await _node.CollectTombstonesAsync();
     }
 
-    private ValueTask<ChangesResult> ReadAsync(ResumeToken since) =>
+    private ValueTask<Reply<ChangesResult>> ReadAsync(ResumeToken since) =>
         _node.ReadChangesAsync(new ChangesQuery(since, TimeSpan.Zero));
 }

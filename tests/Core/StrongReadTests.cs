@@ -94,7 +94,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     {
         await StartAsync(withSecondary: true);
 
-        await _node.AnnounceAsync(_pair.View! with { Epoch = 3 });
+        await _node.Api.Peer.AnnounceAsync(_pair.View! with { Epoch = 3 });
 
         Assert.False(_node.GetAsync("key", Strong).AsTask().IsCompleted);
     }
@@ -126,23 +126,23 @@ public sealed class StrongReadTests : IAsyncLifetime
         else
         {
             _time.Advance(TimeSpan.FromMinutes(1));
-            Assert.True((await _node.ConfirmEpochAsync(new ConfirmRequest(asSecondary, _node.Id))).Granted);
+            Assert.True((await _node.Api.Replica.ConfirmEpochAsync(new ConfirmRequest(asSecondary, _node.Id))).Granted);
         }
 
-        await _node.AnnounceAsync(new MasterView(3, _timeline, _node.Id, Other: null, OtherInSync: false));
+        await _node.Api.Peer.AnnounceAsync(new MasterView(3, _timeline, _node.Id, Other: null, OtherInSync: false));
         await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
         Task<WriteResult> write = _node.WriteAsync(new Write("key", [2])).AsTask();
-        Task<BackupStart> backup = ((IPeer)_node).StartBackupAsync();
+        Task<Reply<Guid>> backup = _node.Api.Named.StartOwnBackupAsync();
 
         Assert.False(await AnswersAsPrimaryAsync());
         Assert.False(write.IsCompleted);
-        PrefixDeleteReply delete = await _node.DeletePrefixPageAsync(
+        PrefixDeleteReply delete = await _node.Api.Primary.DeletePrefixPageAsync(
             new PrefixDeleteRequest(3, "none", null, Limit: 1)
         );
         Assert.Equal(WriteOutcome.NotPrimary, delete.Status);
         await _time.FireAsync(ReadLease.DurationAtReplica + TimeSpan.FromMilliseconds(1));
         Assert.True((await write.WaitAsync(Deadline)).IsAcknowledged);
-        Assert.NotEqual(Guid.Empty, (await backup.WaitAsync(Deadline)).Id);
+        Assert.NotEqual(Guid.Empty, (await backup.WaitAsync(Deadline)).Value);
     }
 
     [Fact]
@@ -183,7 +183,7 @@ public sealed class StrongReadTests : IAsyncLifetime
         _store.BeforeTryRead = () =>
         {
             _pair.View = new MasterView(3, _timeline, _pair.Primary, _node.Id, OtherInSync: false);
-            _ = _node.AnnounceAsync(_pair.View);
+            _ = _node.Api.Peer.AnnounceAsync(_pair.View);
             Assert.True(SpinWait.SpinUntil(() => _node.Role == NodeRole.Learner, Deadline));
         };
 
@@ -211,7 +211,9 @@ public sealed class StrongReadTests : IAsyncLifetime
 
     private async Task<bool> AnswersAsPrimaryAsync()
     {
-        FetchReply?[] replies = await _node.FetchAsync([new FetchRequest("key", TimeSpan.Zero, IsStrong: true)]);
+        FetchReply?[] replies = await _node.Api.Peer.FetchAsync([
+            new FetchRequest("key", TimeSpan.Zero, IsStrong: true),
+        ]);
         return replies[0]!.Status == FetchStatus.Found;
     }
 

@@ -31,18 +31,22 @@ public sealed class SystemKeysTests : IAsyncLifetime
     {
         Start();
         await PutAsync("a");
-        ChangesResult page = await Running.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero));
+        Reply<ChangesResult> page = await Running.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero));
 
-        Assert.Equal(["a"], page.Entries.Select(static entry => entry.Key));
-        Assert.Equal(_store.State.Applied, page.Through);
-        Assert.True(page.Through > page.Entries[0].Version);
+        Assert.Equal(["a"], page.Value!.Entries.Select(static entry => entry.Key));
+        Assert.Equal(_store.State.Applied, page.Value!.Through);
+        Assert.True(page.Value!.Through > page.Value!.Entries[0].Version);
         Assert.Empty(
-            (await Running.ReadChangesAsync(new ChangesQuery(page.TokenAt(page.Through), TimeSpan.Zero))).Entries
+            (await Running.ReadChangesAsync(new ChangesQuery(page.Value!.TokenAt(page.Value!.Through), TimeSpan.Zero)))
+                .Value!
+                .Entries
         );
 
         // The page between the write and its idempotency record is empty, but advances the position.
-        ChangesResult empty = await Running.ReadChangesAsync(new ChangesQuery(page.Entries[0].Version, TimeSpan.Zero));
-        Assert.Equal((0, _store.State.Applied), (empty.Entries.Length, empty.Through));
+        Reply<ChangesResult> empty = await Running.ReadChangesAsync(
+            new ChangesQuery(page.Value!.Entries[0].Version, TimeSpan.Zero)
+        );
+        Assert.Equal((0, _store.State.Applied), (empty.Value!.Entries.Length, empty.Value!.Through));
     }
 
     [Theory]
@@ -57,12 +61,17 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
         foreach (ListFields fields in Enum.GetValues<ListFields>())
         {
-            ListResult listed = await Running.ListAsync(new ListQuery(prefix, After: null, Limit: 9, Fields: fields));
-            Assert.Equal((true, 0, 0, null), (listed.IsAvailable, listed.Keys.Length, listed.Count, listed.Next));
+            Reply<ListResult> listed = await Running.ListAsync(
+                new ListQuery(prefix, After: null, Limit: 9, Fields: fields)
+            );
+            Assert.Equal(
+                (true, 0, 0, null),
+                (listed.Value is not null, listed.Value!.Keys.Length, listed.Value!.Count, listed.Value!.Next)
+            );
         }
 
-        ListResult afterPrefix = await Running.ListAsync(new ListQuery(Prefix: "", After: prefix, Limit: 9));
-        Assert.Equal("a", Assert.Single(afterPrefix.Keys).Key);
+        Reply<ListResult> afterPrefix = await Running.ListAsync(new ListQuery(Prefix: "", After: prefix, Limit: 9));
+        Assert.Equal("a", Assert.Single(afterPrefix.Value!.Keys).Key);
         Assert.Equal(0, (await Running.DeleteAsync(new PrefixDelete(prefix, Limit: 9))).Deleted);
         Assert.False((await _store.ReadAsync(page))!.IsTombstone);
     }
@@ -88,8 +97,12 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
         async Task<InvalidationPage> FollowAsync(LogPosition since) =>
             (
-                await Running.GetInvalidationsAsync(new InvalidationRequest(view.Epoch, false, view.Timeline, since))
-            ).Page!;
+                await Running.Api.Primary.GetInvalidationsAsync(
+                    new InvalidationRequest(view.Epoch, false, view.Timeline, since)
+                )
+            )
+                .Value!
+                .Page;
     }
 
     [Fact]
@@ -128,16 +141,7 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
     private void Start()
     {
-        _node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            _store,
-            _transport,
-            new NodeScheduler(),
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport).Build();
         _node.Start();
     }
 

@@ -29,19 +29,16 @@ public sealed class TombstoneTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        _node = new Node(
-            Settings,
-            store,
-            _transport,
-            new NodeScheduler(),
-            _time,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(store, _transport) { Settings = Settings, Time = _time }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("key", [1]))).Outcome);
-        await _node.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView.Epoch + 1, Other = _learner });
+        await _node.Api.Peer.AnnounceAsync(
+            _node.KnownView! with
+            {
+                Epoch = _node.KnownView.Epoch + 1,
+                Other = _learner,
+            }
+        );
     }
 
     public Task DisposeAsync() => _node.StopAsync();
@@ -51,8 +48,8 @@ public sealed class TombstoneTests : IAsyncLifetime
     {
         MasterView view = _node.KnownView!;
         var start = new SyncStartRequest(view, _learner, Guid.Empty, LogPosition.Zero, Attempt: 1);
-        Assert.Equal(SyncKind.Full, (await _node.StartSyncAsync(start)).Kind);
-        KeyPage page = (await _node.ReadPageAsync(new SyncPageRequest(view, _learner, null, 0))).Page!;
+        Assert.Equal(new Reply<SyncKind>(SyncKind.Full), await _node.Api.SyncSource.StartSyncAsync(start));
+        KeyPage page = (await _node.Api.SyncSource.ReadPageAsync(new SyncPageRequest(view, _learner, null, 0))).Value!;
         Assert.Equal(WriteOutcome.Deleted, (await _node.WriteAsync(new Write("key", null))).Outcome);
 
         Assert.True(await ChangesAfterAsync(TimeSpan.FromHours(2), page));
@@ -63,11 +60,11 @@ public sealed class TombstoneTests : IAsyncLifetime
         {
             _time.Advance(more);
             await _node.CollectTombstonesAsync();
-            SyncChangesReply reply = await _node.ReadSyncChangesAsync(
+            Reply<ChangePage> reply = await _node.Api.SyncSource.ReadSyncChangesAsync(
                 new SyncChangesRequest(view, _learner, first.Applied.Sequence)
             );
-            Assert.Equal(reply.Page is null, reply.IsCompacted);
-            return reply.Page?.Entries.Single().IsTombstone;
+            Assert.Equal(reply.Value is null, reply.Refusal?.Code == RefusalCode.Gone);
+            return reply.Value?.Entries.Single().IsTombstone;
         }
     }
 }

@@ -20,16 +20,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _node = new Node(
-            new NodeSettings { Name = OneNode.Name },
-            _store,
-            _transport,
-            _scheduler,
-            TimeProvider.System,
-            new Random(1),
-            NullLogger<Node>.Instance
-        );
-        _transport.Node = _node;
+        _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("first", [1]))).Outcome);
     }
@@ -41,16 +32,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
     {
         var store = new FailingStore();
         var transport = new OneNode();
-        Node Make() =>
-            transport.Node = new Node(
-                new NodeSettings { Name = OneNode.Name },
-                store,
-                transport,
-                new NodeScheduler(),
-                TimeProvider.System,
-                new Random(1),
-                NullLogger<Node>.Instance
-            );
+        Node Make() => transport.Node = new NodeBuilder(store, transport).Build();
         Node first = Make();
         first.Start();
         Assert.Equal(WriteOutcome.Created, (await first.WriteAsync(new Write("key", [1]))).Outcome);
@@ -58,7 +40,13 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await first.StopAsync();
 
         Node second = Make();
-        await second.AnnounceAsync(remembered with { Epoch = remembered.Epoch + 1, Timeline = Guid.NewGuid() });
+        await second.Api.Peer.AnnounceAsync(
+            remembered with
+            {
+                Epoch = remembered.Epoch + 1,
+                Timeline = Guid.NewGuid(),
+            }
+        );
 
         Assert.Equal(remembered, store.State.View);
         Assert.NotNull(second.NotReadyReason);
@@ -86,7 +74,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         Task blocked = Task.Factory.StartNew(queued.Wait, CancellationToken.None, TaskCreationOptions.None, _scheduler);
 
         ValueTask<WriteResult> write = _node.WriteAsync(new Write("second", [2]));
-        Task announced = _node.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView!.Epoch + 1 });
+        Task announced = _node.Api.Peer.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView!.Epoch + 1 });
         queued.Set();
         await blocked;
         await announced;
@@ -112,7 +100,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         MasterView view = _node.KnownView!;
         int reads = _store.Reads.Headers;
         Task<WriteReply> WriteAsync(Write write) =>
-            _node.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([write], [])));
+            _node.Api.Primary.WriteAsync(new ForwardedWrite(view.Epoch, new Transaction([write], [])));
         Task<WriteReply> earlier = WriteAsync(new Write("first", [2]));
         await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 1);
         Task<WriteReply>[] touches =
@@ -129,10 +117,10 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 2);
 
         var successor = new MasterId("b", Guid.NewGuid(), Guid.NewGuid());
-        await _node.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });
+        await _node.Api.Peer.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });
         second.SetResult();
 
         WriteReply[] replies = await Task.WhenAll(touches).WaitAsync(TimeSpan.FromSeconds(20));
-        Assert.All(replies, static reply => Assert.Equal(WriteOutcome.NotPrimary, reply.Status));
+        Assert.All(replies, static reply => Assert.Equal(WriteOutcome.NotPrimary, reply.Outcome));
     }
 }

@@ -1,3 +1,4 @@
+using System.Reflection;
 using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -13,6 +14,63 @@ namespace Diststore.Integration.Tests;
 /// <summary>What an Orleans client outside of the silos may call.</summary>
 public sealed class CallerFilterTests(ITestOutputHelper output)
 {
+    private const string Gateways = "nodes and gateways";
+    private const string Admins = "nodes, and gateways with the token of an admin";
+    private const string NodesOnly = "nodes";
+
+    // Each call of each grain, by who may make it. A new or moved call fails the test until it is listed.
+    private static readonly (string Callers, Type Interface, string Calls)[] Rights =
+    [
+        (Gateways, typeof(IMembersGrain), "Poll"),
+        (Gateways, typeof(INodeGrain), "Get FindManyLocally ReadFirst ReadSnapshot Query List ReadChanges CallBroker"),
+        (Gateways, typeof(INodeGrain), "Write Delete ExchangeCommandChunk GetGatewayInvalidations"),
+        (Gateways, typeof(INodeGrain), "GetStatus GetStats GetHotKeys GetEvents ReportStats"),
+        (Admins, typeof(INodeGrain), "StartBackup Maintain ForceElection Report"),
+        (Gateways, typeof(INamedNode), "GetLocal PutLocal DeleteLocal GetKeys ReadBackup EndBackup"),
+        (Admins, typeof(INamedNode), "StartOwnBackup StepDown"),
+        (NodesOnly, typeof(IPrimary), "Write DeletePrefixPage Query ReadSnapshot List ReadChanges CallBroker"),
+        (NodesOnly, typeof(IPrimary), "GetInvalidations Poll FindInLog"),
+        (NodesOnly, typeof(IReplica), "Replicate ReconcileLog ConfirmEpoch"),
+        (NodesOnly, typeof(ISyncSource), "StartSync ReadPage ReadSyncChanges StartStream CheckStream"),
+        (NodesOnly, typeof(IPeer), "Ping Announce Fetch FetchLocal Scrub ReadVersions ReadQuarantinedIndex"),
+        (NodesOnly, typeof(INodeApiGrain), "ExchangeChunk"),
+        (NodesOnly, typeof(IPeerGrain), "AddEvents ReadEvents"),
+        (NodesOnly, typeof(IStatsGrain), "ReadStats Holds"),
+        (NodesOnly, typeof(IRegistry), "Read CheckStorage Elect Report RemoveFromInSync AddToInSync HandOver Leave"),
+        (NodesOnly, typeof(IRegistry), "ForceElection StartMaintenance"),
+    ];
+
+    [Fact]
+    public async Task Each_call_is_open_to_exactly_the_listed_callers()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1);
+        string name = nodes.Nodes[0].Name;
+        var found = new SortedSet<string>(StringComparer.Ordinal);
+        foreach (Type type in typeof(INodeGrain).Assembly.GetExportedTypes().Where(IsGrain))
+        {
+            IGrain grain = type.IsAssignableTo(typeof(IGrainWithIntegerKey))
+                ? nodes.Client.GetGrain(type, 0)
+                : nodes.Client.GetGrain(type, type == typeof(IRelayGrain) ? $"{name}>{name}" : name);
+            foreach (MethodInfo call in type.GetInterfaces().Append(type).SelectMany(static each => each.GetMethods()))
+            {
+                string callers = await FindCallersAsync(grain, call);
+                if (type == typeof(IRelayGrain))
+                {
+                    Assert.Equal(NodesOnly, callers);
+                }
+                else
+                {
+                    found.Add($"{call.DeclaringType!.Name}.{call.Name}: {callers}");
+                }
+            }
+        }
+
+        IEnumerable<string> listed = Rights.SelectMany(static row =>
+            row.Calls.Split(' ').Select(call => $"{row.Interface.Name}.{call}Async: {row.Callers}")
+        );
+        Assert.Equal(listed.Order(StringComparer.Ordinal), found);
+    }
+
     [Fact]
     public async Task Gateways_cannot_make_the_calls_of_nodes_or_of_operators_of_orleans()
     {
@@ -31,7 +89,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
             () => peer.AnnounceAsync(view with { Epoch = long.MaxValue }),
             () => peer.PingAsync(write: true),
             () => nodes.Client.GetGrain<IRelayGrain>($"{name}>{name}").GetKeysAsync(null),
-            () => peer.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([new Write("key", [2])], []))),
+            () => peer.WriteAsync(new ForwardedWrite(view.Epoch, new Transaction([new Write("key", [2])], []))),
             () => nodes.Client.GetGrain<IManagementGrain>(0).GetHosts(),
             () => nodes.Client.GetGrain<IManagementGrain>(0).ForceActivationCollection(TimeSpan.Zero),
         ];
@@ -64,7 +122,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         Func<Task>[] invalid =
         [
             () => node.GetAsync(SystemKeys.IdempotencyExpiredThrough, default),
-            () => node.TryGetManyAsync(["key", "\0"]),
+            () => node.FindManyLocallyAsync(["key", "\0"]),
             () => node.WriteAsync(Transaction.Of(new Write(SystemKeys.IdempotencyExpiredThrough, [1]))),
             () => node.WriteAsync(new Transaction(tooMany, [])),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("other", []))),
@@ -148,12 +206,29 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
 
         // A relay passes calls on, and says if it has sent nothing.
         var transport = nodes.Silos[0].SiloHost.Services.GetRequiredService<ITransport>();
-        Assert.Equal(view.Primary, (await transport.PeerThrough(name, view.Primary.Name).PingAsync(write: false)).Id);
-        await Assert.ThrowsAsync<NodeNotFoundException>(() => transport.PeerThrough(name, "none").PingAsync(false));
+        Assert.Equal(
+            view.Primary,
+            (await transport.NodeThrough(name, view.Primary.Name).Peer.PingAsync(write: false)).Id
+        );
+        await Assert.ThrowsAsync<NodeNotFoundException>(() =>
+            transport.NodeThrough(name, "none").Peer.PingAsync(false)
+        );
 
         // And a gateway can do its work.
         Assert.Equal([1], (await node.GetAsync("key", default)).Entry!.Value);
         Assert.Equal(name, (await node.GetKeysAsync(null)).Node);
         Assert.Equal(2, (await nodes.Client.GetGrain<IMembersGrain>(0).PollAsync(-1)).Members.Length);
     }
+
+    // The common interface of nodes and relays names no grain of its own.
+    private static bool IsGrain(Type type) => type.IsInterface && type != typeof(INodeApiGrain);
+
+    // Makes the call as a gateway without a token. Its empty arguments fail only after the filter.
+    private static async Task<string> FindCallersAsync(IGrain grain, MethodInfo call) =>
+        await Record.ExceptionAsync(() => (Task)call.Invoke(grain, new object?[call.GetParameters().Length])!) switch
+        {
+            UnauthorizedAccessException => NodesOnly,
+            OperatorRefusedException => Admins,
+            _ => Gateways,
+        };
 }

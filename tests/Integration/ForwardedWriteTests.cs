@@ -25,7 +25,7 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2, configure: silo =>
             silo.AddIncomingGrainCallFilter(async call =>
             {
-                if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
+                if (call.InterfaceMethod == typeof(IPrimary).GetMethod(nameof(IPrimary.WriteAsync)))
                 {
                     arrived.TrySetResult();
                     await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
@@ -102,6 +102,6 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
         ];
         var request = new CommandRequest([pipeline]);
         Assert.Equal(WriteOutcome.TooLarge, (await node.WriteAsync(request)).Outcome);
-        Assert.Contains("MaxValueBytes", (await node.QueryAsync(request)).Detail, StringComparison.Ordinal);
+        Assert.Contains("MaxValueBytes", (await node.QueryAsync(request)).Refusal?.Text, StringComparison.Ordinal);
     }
 }

@@ -54,7 +54,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
         await WaitForRegistryApartAsync(nodes);
 
         // The node with the registry takes the secondary's place.
-        await nodes.Nodes[0].StepDownAsync(view.Other!.Name);
+        await nodes.Nodes[0].Access.StepDownAsync(view.Other!.Name);
         await Eventually.TrueAsync(() => nodes.Nodes[0].KnownView!.Epoch > view.Epoch);
 
         await WaitForRegistryApartAsync(nodes);
@@ -90,10 +90,10 @@ public sealed class PlacementTests(ITestOutputHelper output)
         }
 
         INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
-        ReadResult?[] results = await grain.TryGetManyAsync(["k0", "k1", "nope"]);
+        ReadResult?[] results = await grain.FindManyLocallyAsync(["k0", "k1", "nope"]);
         Assert.Equal([true, false, false], results.Select(result => result is not null));
         await Assert.ThrowsAnyAsync<ArgumentException>(() =>
-            grain.TryGetManyAsync(new string[BatchLimits.MaxRequests + 1])
+            grain.FindManyLocallyAsync(new string[BatchLimits.MaxRequests + 1])
         );
     }
 
@@ -125,16 +125,16 @@ public sealed class PlacementTests(ITestOutputHelper output)
             }
 
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
-            SnapshotReply snapshot = await grain.GetSnapshotAsync(new MultiGetRequest(keys));
-            Assert.Equal((SnapshotStatus.Read, 6), (snapshot.Status, snapshot.Entries.Length));
-            ReadResult[] some = await grain.GetManyAsync(new MultiGetRequest(["none", .. keys]));
+            Reply<Entry?[]> snapshot = await grain.ReadSnapshotAsync(new MultiGetRequest(keys));
+            Assert.Equal(6, snapshot.Value?.Length);
+            ReadResult[] some = await grain.ReadFirstAsync(new MultiGetRequest(["none", .. keys]));
             Assert.Equal([ReadOutcome.NotFound, ReadOutcome.Found], some.Select(static result => result.Outcome));
             Assert.InRange(some[1].RemainingTimeToLive!.Value, TimeSpan.FromMinutes(50), TimeSpan.FromHours(1));
             await Assert.ThrowsAnyAsync<ArgumentException>(() =>
-                grain.GetManyAsync(new MultiGetRequest(new string[BatchLimits.MaxRequests + 1]))
+                grain.ReadFirstAsync(new MultiGetRequest(new string[BatchLimits.MaxRequests + 1]))
             );
             var tooMany = new MultiGetRequest(new string[MultiGetRequest.MaxKeys + 1]);
-            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.GetSnapshotAsync(tooMany));
+            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.ReadSnapshotAsync(tooMany));
         }
     }
 

@@ -21,12 +21,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
     [Fact]
     public async Task Both_protocols_share_the_data_and_each_type_of_command_reaches_the_primary()
     {
-        var settings = new NodeSettings
-        {
-            Name = "",
-            CommandThread = new CommandThread(TimeProvider.System),
-            NewQueryThread = static () => new CommandThread(TimeProvider.System),
-        };
+        var settings = new NodeSettings { Name = "" };
         await using TestNodes nodes = await TestNodes.StartAsync(output, 3, settings, silo =>
             silo.AddIncomingGrainCallFilter(RecordAsync)
         );
@@ -84,7 +79,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 
         // The next primary has the flags of the events.
         MasterView view = await nodes.TwoMastersAsync();
-        Assert.Equal(RoleOutcome.Done, (await nodes.Named(view.Primary.Name).StepDownAsync()).Outcome);
+        Assert.True((await nodes.Named(view.Primary.Name).Api.Named.StepDownAsync()).IsDone);
         await Eventually.TrueAsync(async () =>
             await redis.AskAsync("CONFIG GET notify-keyspace-events") == "[notify-keyspace-events $K]"
         );
@@ -100,8 +95,6 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         {
             Name = "",
             LargeLimits = CommandLimits.Large(Eventually.Timeout, bytes: 128 << 20),
-            CommandThread = new CommandThread(TimeProvider.System),
-            NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
         await using TestNodes nodes = await TestNodes.StartAsync(output, 3, settings);
         await using TestGateway gateway = await TestGateway.StartAsync(nodes);

@@ -108,7 +108,7 @@ internal sealed class TestNodes : IAsyncDisposable
         MasterView? view = null;
         await Eventually.TrueAsync("there are two in-sync masters, both alive", async () =>
         {
-            view = (await Nodes[0].GetStatusAsync()).Masters?.View;
+            view = (await Nodes[0].Access.GetStatusAsync()).Masters?.View;
             return view is { OtherInSync: true }
                 && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
         });
@@ -135,7 +135,13 @@ internal sealed class TestNodes : IAsyncDisposable
         silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
         silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
-        silo.AddDiststoreGrains(_settings with { Name = name, Commands = new CommandEngine() }, maxValueBytes: 4 << 20);
+        var nodeServices = new NodeServices
+        {
+            Commands = new CommandEngine(),
+            CommandThread = new CommandThread(TimeProvider.System),
+            NewQueryThread = static () => new CommandThread(TimeProvider.System),
+        };
+        silo.AddDiststoreGrains(_settings with { Name = name }, nodeServices, maxValueBytes: 4 << 20);
         silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
         _configure?.Invoke(silo);
     }

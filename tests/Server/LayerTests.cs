@@ -99,7 +99,7 @@ public sealed partial class LayerTests
         "IRedisLocator.cs",
         "Node.cs",
         "NodeSettings.cs",
-        "ReplicationMessages.cs",
+        "PingReply.cs",
         "StatusReporter.cs",
     ];
 

@@ -36,8 +36,10 @@ internal static class ForcedElectionScenario
         }
 
         SimNode chosen = cluster.Nodes.Except([reader, .. masters]).Single();
-        RoleResult forced = cluster.Call(chosen, node => node.ForceElectionAsync(chosen.Name, acceptsDataLoss: true));
-        reader.Pump.Require(forced.Outcome == RoleOutcome.Done, $"the election was not forced: {forced}");
+        RoleResult forced = cluster.Call(chosen, node =>
+            node.Access.ForceElectionAsync(chosen.Name, acceptsDataLoss: true)
+        );
+        reader.Pump.Require(forced.IsDone, $"the election was not forced: {forced}");
         cluster.RunFor(Settling);
         foreach (string key in keys)
         {

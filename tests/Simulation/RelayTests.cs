@@ -34,18 +34,24 @@ public sealed class RelayTests
         var strong = new ReadOptions(IsStrong: true);
         Assert.Equal([2], _cluster.Call(cut, node => node.GetAsync("key", strong)).Entry!.Value);
         Assert.Equal(ReadOutcome.NotFound, _cluster.Call(cut, static node => node.GetAsync("missing")).Outcome);
-        Assert.Equal(ReadOutcome.Found, _cluster.Call(cut, node => node.GetLocalAsync(Primary.Name, "key")).Outcome);
+        Assert.Equal(
+            ReadOutcome.Found,
+            _cluster.Call(cut, node => node.Access.GetLocalAsync(Primary.Name, "key")).Outcome
+        );
         Assert.Equal(["*2", "key", "other"], Send(cut, "KEYS *"));
         Assert.Equal(["*2", "\u0002", "\u0001"], Send(cut, "MGET key other"));
         Assert.Equal([":0"], Send(cut, "PUBLISH channel message"));
         Assert.Equal(1, _cluster.Call(cut, static node => node.DeleteAsync(new PrefixDelete("other", 10))).Deleted);
         var changes = new ChangesQuery(default, TimeSpan.Zero);
-        Assert.NotEqual(ChangesOutcome.Unavailable, _cluster.Call(cut, node => node.ReadChangesAsync(changes)).Outcome);
+        Assert.NotEqual(
+            RefusalCode.Unavailable,
+            _cluster.Call(cut, node => node.ReadChangesAsync(changes)).Refusal?.Code
+        );
 
         Assert.Null(cut.Node!.NotReadyReason);
         Assert.True(cut.Node.Availability.IsWritable);
         Assert.Equal(["+PONG"], Send(cut, "PING"));
-        Assert.Contains(_cluster.Call(cut, static node => node.GetStatusAsync()).Warnings!, Has(Relays));
+        Assert.Contains(_cluster.Call(cut, static node => node.Access.GetStatusAsync()).Warnings!, Has(Relays));
         _cluster.RunFor(TimeSpan.FromMinutes(2));
         Assert.Equal(views, _cluster.Views);
         Assert.Single(_logged, Has(Relays));
@@ -146,7 +152,7 @@ public sealed class RelayTests
         Cut(cut, [.. _cluster.Nodes.Except([cut])]);
 
         Assert.Equal(WriteOutcome.Replaced, Put(Primary, "key", 2));
-        Availability status = _cluster.Call(cut, static node => node.GetStatusAsync()).Availability;
+        Availability status = _cluster.Call(cut, static node => node.Access.GetStatusAsync()).Availability;
         Assert.Equal((RefusalText.Isolated, RefusalText.Isolated), (status.Reason, status.NoFailoverReason));
         _cluster.Network.HealLinks();
         _cluster.RunFor(SettlingTime);

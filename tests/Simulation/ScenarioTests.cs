@@ -25,7 +25,7 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         MasterView before = View;
 
-        Assert.Equal(RoleOutcome.Done, Call(AnyNode, node => node.StepDownAsync(before.Primary.Name)).Outcome);
+        Assert.True(Call(AnyNode, node => node.Access.StepDownAsync(before.Primary.Name)).IsDone);
 
         Assert.Equal(
             (before.Epoch + 1, before.Other!, before.Primary, true),
@@ -33,8 +33,14 @@ public sealed class ScenarioTests
         );
         Put("key", 2);
         Assert.Equal(2, Get("key"));
-        Assert.Equal(RoleOutcome.Refused, Call(AnyNode, node => node.StepDownAsync(NonMaster().Name)).Outcome);
-        Assert.Equal(RoleOutcome.UnknownNode, Call(AnyNode, node => node.StepDownAsync("unknown")).Outcome);
+        Assert.Equal(
+            RefusalCode.NotAllowed,
+            Call(AnyNode, node => node.Access.StepDownAsync(NonMaster().Name)).Refusal?.Code
+        );
+        Assert.Equal(
+            RefusalCode.UnknownNode,
+            Call(AnyNode, node => node.Access.StepDownAsync("unknown")).Refusal?.Code
+        );
     }
 
     [Fact]
@@ -46,9 +52,9 @@ public sealed class ScenarioTests
 
         (bool, bool) areDone = Call(primary, async node =>
         {
-            Task<RoleResult> first = node.StepDownAsync();
-            Task<RoleResult> second = secondary.Node!.StepDownAsync();
-            return ((await first).Outcome == RoleOutcome.Done, (await second).Outcome == RoleOutcome.Done);
+            Task<RoleResult> first = node.Api.Named.StepDownAsync();
+            Task<RoleResult> second = secondary.Node!.Api.Named.StepDownAsync();
+            return ((await first).IsDone, (await second).IsDone);
         });
 
         Assert.Equal((View.Primary.Name != primary.Name, View.RoleOf(secondary.Name) == NodeRole.Cache), areDone);
@@ -63,22 +69,37 @@ public sealed class ScenarioTests
         SimNode paused = _cluster.Nodes.Last(static node => node.IsResponsive);
         paused.Scheduler.Pause();
 
-        Assert.Equal(ReadOutcome.Unavailable, Call(AnyNode, node => node.GetLocalAsync(paused.Name, "key")).Outcome);
+        Assert.Equal(
+            ReadOutcome.Unavailable,
+            Call(AnyNode, node => node.Access.GetLocalAsync(paused.Name, "key")).Outcome
+        );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
+            Call(AnyNode, node => node.Access.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
         );
-        Assert.Equal(WriteOutcome.Unknown, Call(AnyNode, node => node.DeleteLocalAsync(paused.Name, "key")).Outcome);
-        Assert.Equal(KeysOutcome.Unavailable, Call(AnyNode, node => node.GetKeysAsync(paused.Name, null)).Outcome);
-        Assert.Equal(RoleOutcome.Unavailable, Call(AnyNode, node => node.StepDownAsync(paused.Name)).Outcome);
-        Assert.Null(Call(AnyNode, node => node.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
+        Assert.Equal(
+            WriteOutcome.Unknown,
+            Call(AnyNode, node => node.Access.DeleteLocalAsync(paused.Name, "key")).Outcome
+        );
+        Assert.Equal(
+            RefusalCode.Unavailable,
+            Call(AnyNode, node => node.Access.GetKeysAsync(paused.Name, null)).Refusal?.Code
+        );
+        Assert.NotNull(Call(AnyNode, node => node.Access.StepDownAsync(paused.Name)).Doubt);
+        Assert.Null(Call(AnyNode, node => node.Access.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
 
-        Assert.Equal(ReadOutcome.UnknownNode, Call(AnyNode, node => node.GetLocalAsync("unknown", "key")).Outcome);
+        Assert.Equal(
+            ReadOutcome.UnknownNode,
+            Call(AnyNode, node => node.Access.GetLocalAsync("unknown", "key")).Outcome
+        );
         Assert.Equal(
             WriteOutcome.UnknownNode,
-            Call(AnyNode, node => node.PutLocalAsync("unknown", "key", [1], null)).Outcome
+            Call(AnyNode, node => node.Access.PutLocalAsync("unknown", "key", [1], null)).Outcome
         );
-        Assert.Equal(KeysOutcome.UnknownNode, Call(AnyNode, node => node.GetKeysAsync("unknown", null)).Outcome);
+        Assert.Equal(
+            RefusalCode.UnknownNode,
+            Call(AnyNode, node => node.Access.GetKeysAsync("unknown", null)).Refusal?.Code
+        );
     }
 
     [Theory]
@@ -111,14 +132,15 @@ public sealed class ScenarioTests
         Put("key", 1);
         _cluster.RunFor(SettlingTime);
         (SimNode observer, SimNode secondary) = (NonMaster(), _cluster.Masters[1]);
-        Assert.Equal(
-            RoleOutcome.Done,
-            Call(observer, node => node.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).Outcome
+        Assert.True(
+            Call(observer, node => node.Access.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).IsDone
         );
         _cluster.RunFor(SettlingTime);
         _cluster.Network.Separate(observer.Name, [secondary.Name]);
 
-        MissingMaster missing = Assert.Single(Call(observer, static node => node.GetStatusAsync()).Masters!.Missing);
+        MissingMaster missing = Assert.Single(
+            Call(observer, static node => node.Access.GetStatusAsync()).Masters!.Missing
+        );
 
         Assert.Equal((secondary.Name, false), (missing.Name, missing.IsInMaintenance));
     }
@@ -193,26 +215,23 @@ public sealed class ScenarioTests
         Put("lost", 1);
         _cluster.RunFor(SettlingTime);
         SimNode third = NonMaster();
-        RoleResult refused = Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: true));
-        Assert.Equal(RoleOutcome.Refused, refused.Outcome);
+        RoleResult refused = Call(third, node => node.Access.ForceElectionAsync(third.Name, acceptsDataLoss: true));
+        Assert.Equal(RefusalCode.NotAllowed, refused.Refusal?.Code);
 
         SimNode[] masters = _cluster.Masters;
         Kill(masters);
         _cluster.RunFor(SettlingTime);
         Assert.Equal(WriteOutcome.Unavailable, Write("kept", 2).Outcome);
         Assert.Equal(
-            RoleOutcome.UnknownNode,
-            Call(third, node => node.ForceElectionAsync("unknown", acceptsDataLoss: true)).Outcome
+            RefusalCode.UnknownNode,
+            Call(third, node => node.Access.ForceElectionAsync("unknown", acceptsDataLoss: true)).Refusal?.Code
         );
-        refused = Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: false));
-        Assert.Equal(RoleOutcome.Refused, refused.Outcome);
-        Assert.Contains($"{third.Name} holds", refused.Detail, StringComparison.Ordinal);
+        refused = Call(third, node => node.Access.ForceElectionAsync(third.Name, acceptsDataLoss: false));
+        Assert.Equal(RefusalCode.NotAllowed, refused.Refusal?.Code);
+        Assert.Contains($"{third.Name} holds", refused.Refusal?.Text, StringComparison.Ordinal);
 
         MasterView before = View;
-        Assert.Equal(
-            RoleOutcome.Done,
-            Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: true)).Outcome
-        );
+        Assert.True(Call(third, node => node.Access.ForceElectionAsync(third.Name, acceptsDataLoss: true)).IsDone);
         Assert.True(
             View.IsForced && View.Timeline != before.Timeline && View.Primary.Name == third.Name,
             $"{before} -> {View}"
@@ -242,30 +261,29 @@ public sealed class ScenarioTests
 
         Put("long", new byte[ChangesQuery.MaxBytes]);
         Put("key", 3);
-        ResumeToken shown = Changes(View.Primary.Name, default).Through;
+        ResumeToken shown = Changes(View.Primary.Name, default).Value!.Through;
         _cluster.RunFor(SettlingTime);
 
         // Only the primary has the key's second value. A watcher that reads page by page has not reached it yet.
         Kill(secondary);
         _cluster.RunFor(SettlingTime);
         Put("key", 4);
-        LogPosition first = Changes(primary.Name, ResumeToken.Start).Entries[0].Version;
-        ChangesResult page = Changes(primary.Name, first);
-        Assert.Equal(["long"], page.Entries.Select(static entry => entry.Key));
-        ResumeToken within = page.TokenAt(page.Through);
+        LogPosition first = Changes(primary.Name, ResumeToken.Start).Value!.Entries[0].Version;
+        Reply<ChangesResult> page = Changes(primary.Name, first);
+        Assert.Equal(["long"], page.Value!.Entries.Select(static entry => entry.Key));
+        ResumeToken within = page.Value!.TokenAt(page.Value!.Through);
 
         Kill(primary);
         _cluster.StartIfDown(secondary);
         _cluster.RunFor(SettlingTime);
-        Assert.Equal(
-            RoleOutcome.Done,
-            Call(secondary, node => node.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).Outcome
+        Assert.True(
+            Call(secondary, node => node.Access.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).IsDone
         );
         Assert.Equal(3, Get("key", secondary));
 
-        Assert.Equal(ChangesOutcome.Gone, Changes(secondary.Name, within).Outcome);
-        Assert.Equal(ChangesOutcome.Page, Changes(secondary.Name, within.Position).Outcome);
-        Assert.Equal(ChangesOutcome.Page, Changes(secondary.Name, shown).Outcome);
+        Assert.Equal(RefusalCode.Gone, Changes(secondary.Name, within).Refusal?.Code);
+        Assert.Null(Changes(secondary.Name, within.Position).Refusal);
+        Assert.Null(Changes(secondary.Name, shown).Refusal);
     }
 
     [Fact]
@@ -284,7 +302,7 @@ public sealed class ScenarioTests
         Put("key", 2);
         _cluster.RunFor(TimeSpan.FromMinutes(2));
         Assert.Single(damaged.QuarantinedStores);
-        _ = other.Node!.ScrubAsync();
+        _ = other.Node!.Api.Peer.ScrubAsync();
         _cluster.RunFor(TimeSpan.FromMinutes(4));
         Assert.Empty(damaged.QuarantinedStores);
     }
@@ -370,7 +388,7 @@ public sealed class ScenarioTests
         Assert.Null(third.Node!.Availability.Reason);
         Assert.Empty(Missing());
 
-        MissingMaster[] Missing() => Call(third, static node => node.GetStatusAsync()).Masters!.Missing;
+        MissingMaster[] Missing() => Call(third, static node => node.Access.GetStatusAsync()).Masters!.Missing;
     }
 
     [Fact]
@@ -388,7 +406,7 @@ public sealed class ScenarioTests
         _cluster.StartIfDown(former);
         _cluster.RunFor(SettlingTime);
         Assert.NotNull(former.Node!.Availability.Reason);
-        NodeStatus back = Call(former, static node => node.GetStatusAsync())
+        NodeStatus back = Call(former, static node => node.Access.GetStatusAsync())
             .Nodes.Single(node => node.Name == former.Name);
         Assert.Equal((NodeRole.Cache, 2L), (back.Role, back.Keys));
     }
@@ -410,7 +428,7 @@ public sealed class ScenarioTests
 
         bool SaysLost(SimNode node)
         {
-            Call(node, static one => one.GetStatusAsync());
+            Call(node, static one => one.Access.GetStatusAsync());
             return node.Node!.Availability.NoFailoverReason?.Contains("lost the view", StringComparison.Ordinal)
                 == true;
         }
@@ -508,9 +526,8 @@ public sealed class ScenarioTests
         Put("key", 1);
         _cluster.RunFor(SettlingTime);
         (SimNode primary, SimNode stopped) = (_cluster.Masters[0], _cluster.Masters[1]);
-        Assert.Equal(
-            RoleOutcome.Done,
-            Call(primary, node => node.StartMaintenanceAsync(stopped.Name, TimeSpan.FromMinutes(10))).Outcome
+        Assert.True(
+            Call(primary, node => node.Access.StartMaintenanceAsync(stopped.Name, TimeSpan.FromMinutes(10))).IsDone
         );
         Call(stopped, static async node =>
         {
@@ -520,7 +537,9 @@ public sealed class ScenarioTests
         Kill(stopped);
         _cluster.RunFor(SettlingTime);
 
-        MissingMaster missing = Assert.Single(Call(primary, static node => node.GetStatusAsync()).Masters!.Missing);
+        MissingMaster missing = Assert.Single(
+            Call(primary, static node => node.Access.GetStatusAsync()).Masters!.Missing
+        );
         Assert.Equal((stopped.Name, true), (missing.Name, missing.IsInMaintenance));
     }
 
@@ -627,7 +646,7 @@ public sealed class ScenarioTests
             new[] { WriteOutcome.Created, WriteOutcome.Replaced }
         );
 
-    private ChangesResult Changes(string at, ResumeToken since) =>
+    private Reply<ChangesResult> Changes(string at, ResumeToken since) =>
         Call(_cluster.GetNode(at), node => node.ReadChangesAsync(new ChangesQuery(since, TimeSpan.Zero)));
 
     private WriteResult Write(string key, int value) =>

@@ -20,7 +20,7 @@ internal sealed partial class SimCluster
         string[] others = [.. Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])];
         _network.Separate(former.Name, others);
         RunFor(2 * Settling);
-        Call(other, static node => node.StepDownAsync(null));
+        Call(other, static node => node.Access.StepDownAsync(null));
         RunFor(Settling);
         _pump.Require(other.Node!.Role == NodeRole.Secondary, $"{other.Name} is not the secondary; {Storage.View}");
 
@@ -41,13 +41,13 @@ internal sealed partial class SimCluster
         RunFor(Settling);
         SimNode former = Masters[0];
         SimNode next = Masters[1];
-        var request = new WriteRequest(Storage.View!.Epoch, Transaction.Of(new Write("key", [2])));
+        var request = new ForwardedWrite(Storage.View!.Epoch, Transaction.Of(new Write("key", [2])));
         _network.Separate(
             former.Name,
             Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])
         );
         Task<WriteReply>? waiting = null;
-        former.Scheduler.Post(() => waiting = former.Node!.WriteOnPrimaryAsync(request));
+        former.Scheduler.Post(() => waiting = former.Node!.Api.Primary.WriteAsync(request));
         RunFor(Settling);
         Call(next, static node => node.WriteAsync(new Write("key", [3])));
 
@@ -56,7 +56,7 @@ internal sealed partial class SimCluster
         RequireTwoMasters();
 
         _pump.Require(
-            waiting is { IsCompletedSuccessfully: true, Result.Status: WriteOutcome.Unknown },
+            waiting is { IsCompletedSuccessfully: true, Result.Outcome: WriteOutcome.Unknown },
             "a write that waited at a former primary did not end as unknown"
         );
     }

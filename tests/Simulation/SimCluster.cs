@@ -87,7 +87,6 @@ internal sealed partial class SimCluster
         Queries = new SimQueryCounter(unackedPops, _applied);
         _settings = _settings with
         {
-            Commands = Queries,
             LargeLimits = options.HasLargeCommands
                 ? CommandLimits.Large(SimRedisClients.MaxCommandTime, bytes: 128 << 20)
                 : null,
@@ -99,6 +98,7 @@ internal sealed partial class SimCluster
         _watchers = [.. filters.Select((filter, i) => new SimWatcher(_pump, _viewLog, i, filter))];
         foreach (SimNode node in Nodes)
         {
+            node.Commands = Queries;
             _network.Add(node);
             Start(node);
         }

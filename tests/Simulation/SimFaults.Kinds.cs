@@ -83,7 +83,7 @@ internal sealed partial class SimFaults
     {
         if (node.IsResponsive && node.Node is { } running)
         {
-            node.Scheduler.Post(() => running.StepDownAsync());
+            node.Scheduler.Post(() => running.Api.Named.StepDownAsync());
         }
     }
 

@@ -103,7 +103,7 @@ internal sealed class SimGateway(
     public Task<WriteResult> WriteAsync(Write write, bool hasKey) =>
         RunOnSchedulerAsync(async () =>
         {
-            PrimaryRequest request = Transaction.Of(write) with { IdempotencyToken = hasKey ? NewToken() : null };
+            WriteRequest request = Transaction.Of(write) with { IdempotencyToken = hasKey ? NewToken() : null };
             WriteResult result = await SendAsync(request);
             while (result.Outcome == WriteOutcome.PositionExpired)
             {
@@ -149,7 +149,7 @@ internal sealed class SimGateway(
         return new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, Position: _position.Value);
     }
 
-    private async Task<WriteResult> SendAsync(PrimaryRequest request)
+    private async Task<WriteResult> SendAsync(WriteRequest request)
     {
         long sent = _clock.GetTimestamp();
         WriteResult result = await _router.WriteAsync(request, static (connection, attempt) =>

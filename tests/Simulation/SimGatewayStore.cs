@@ -17,15 +17,15 @@ internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<S
 
     public string? NotReadyReason => pool.NotReadyReason;
 
-    public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default) =>
+    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
         router.WriteAsync(
             request,
             (connection, attempt) => connection.CallAsync(node => node.WriteAsync(attempt, cancellationToken)),
             cancellationToken
         );
 
-    public async ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
-        await ReadAsync(node => node.QueryAsync(request)) ?? new QueryResult(Pipelines: null);
+    public async ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
+        await ReadAsync(node => node.QueryAsync(request)) ?? Refusal.Unavailable(router.NoAnswerReason);
 
     public async ValueTask<MultiGetResult> ReadManyAsync(
         MultiGetRequest query,
@@ -34,8 +34,8 @@ internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<S
         await ReadAsync(node => node.ReadManyAsync(query, cancellationToken))
         ?? MultiGetResult.Failed(new ReadResult(ReadOutcome.Unavailable, Entry: null, Node: ""));
 
-    public async ValueTask<MessageReply> CallBrokerAsync(MessageRequest request) =>
-        await ReadAsync(node => node.CallBrokerAsync(request)) ?? new MessageReply(MessageOutcome.Unavailable);
+    public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
+        router.AskAsync(Destination.Primary, connection => connection.CallAsync(node => node.CallBrokerAsync(request)));
 
     public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
@@ -58,10 +58,10 @@ internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<S
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
+    public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();
 
-    public ValueTask<ChangesResult> ReadChangesAsync(
+    public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();

@@ -39,6 +39,9 @@ internal sealed class SimNode(
     /// <summary>The clock of the current process.</summary>
     public SimClock Clock => _clock!;
 
+    /// <summary>The engine of the next incarnations.</summary>
+    public ICommandEngine? Commands { get; set; }
+
     public SimCommandThread CommandThread { get; private set; } = null!;
 
     /// <inheritdoc cref="SimOptions.MaxDrift"/>
@@ -97,21 +100,26 @@ internal sealed class SimNode(
         };
         SimClock clock = _clock;
         CommandThread = new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 3);
+        var services = new NodeServices
+        {
+            Commands = Commands,
+            CommandThread = CommandThread,
+
+            // The delay lets several batches be applied while a query holds its snapshot.
+            NewQueryThread = () => new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 60),
+        };
         var node = new Node(
             settings with
             {
                 Name = Name,
-                CommandThread = CommandThread,
-
-                // The delay lets several batches be applied while a query holds its snapshot.
-                NewQueryThread = () => new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 60),
             },
             _store,
             new SimTransport(network, this, registries),
             Scheduler,
             _clock,
             new Random(Pump.Random.Next()),
-            logs.CreateLogger<Node>()
+            logs.CreateLogger<Node>(),
+            services: services
         );
         node.Failed += e => Failed?.Invoke(this, e);
         Service = node;

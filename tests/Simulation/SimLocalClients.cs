@@ -44,7 +44,7 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
     private async Task RunEntryAsync(SimNode holder, string key, TimeProvider clock)
     {
         byte[] value = BitConverter.GetBytes(_keys);
-        Task<WriteResult> put = holder.Node!.PutLocalAsync(key, value, null);
+        Task<WriteResult> put = holder.Node!.Api.Named.PutLocalAsync(key, value, null);
         if (await WithTimeoutAsync(put, clock) is not { Outcome: WriteOutcome.Created })
         {
             return;
@@ -58,7 +58,10 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         }
 
         entry.IsDeleting = true;
-        if (holder.IsResponsive && await WithTimeoutAsync(holder.Node!.DeleteLocalAsync(key), clock) is { } deleted)
+        if (
+            holder.IsResponsive
+            && await WithTimeoutAsync(holder.Node!.Api.Named.DeleteLocalAsync(key), clock) is { } deleted
+        )
         {
             bool isLost = deleted.Outcome == WriteOutcome.NotFound && holder.StoreGeneration == entry.StoreGeneration;
             pump.Require(!isLost, $"{holder.Name} acknowledged {key}, but does not have it");

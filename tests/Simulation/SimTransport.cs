@@ -1,8 +1,11 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Reflection;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
 
 namespace Diststore.Simulation;
 
@@ -13,18 +16,18 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
 
     public IRegistry Registry => new SimRegistryProxy(network, self, self.Pump.Pick(registries));
 
-    public IPeer Peer(string node) =>
+    public NodeApi Node(string node) =>
         Members.Contains(node)
-            ? new SimPeer(network, self, node)
+            ? new SimPeer(network, self, node).Api
             : throw new NodeNotFoundException($"no live node is named {node}");
 
-    public IPeer PeerThrough(string relay, string node) =>
+    public NodeApi NodeThrough(string relay, string node) =>
         Members.Contains(relay)
-            ? new SimPeer(network, self, node, relay)
+            ? new SimPeer(network, self, node, relay).Api
             : throw new NodeNotFoundException($"no live node is named {relay}");
 
-    public Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request) =>
-        ((SimPeer)peer).CallInChunksAsync<TReply>(request);
+    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) =>
+        ((SimPeer.Proxy)node.Peer).Peer.CallInChunksAsync<TReply>(request);
 
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
@@ -60,104 +63,36 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
 
     public Task<MasterView?> ReportAsync(long epoch) => CallAsync(r => r.ReportAsync(epoch));
 
-    public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) =>
+    public Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time) =>
         CallAsync(r => r.StartMaintenanceAsync(node, time));
 
-    public Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss) =>
+    public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) =>
         CallAsync(r => r.ForceElectionAsync(node, acceptsDataLoss));
 
     private Task<T> CallAsync<T>(Func<IRegistry, Task<T>> call) => network.CallAsync(self, registry, call);
 }
 
-internal sealed class SimPeer(SimNetwork network, SimHost self, string node, string? relay = null) : IPeer
+/// <summary>Another node, as one host reaches it.</summary>
+internal sealed class SimPeer(SimNetwork network, SimHost self, string node, string? relay = null)
 {
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
-        CallAsync(p => p.WriteOnPrimaryAsync(request, cancellationToken));
+    internal interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INamedNode;
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
-        CallAsync(p => p.DeletePrefixPageAsync(request));
-
-    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => CallAsync(p => p.ReplicateAsync(request));
-
-    public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) =>
-        CallAsync(p => p.ReconcileLogAsync(request));
-
-    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => CallAsync(p => p.ConfirmEpochAsync(request));
-
-    public Task<PingReply> PingAsync(bool write) => CallAsync(p => p.PingAsync(write));
-
-    public Task AnnounceAsync(MasterView view) =>
-        CallAsync(async p =>
+    public NodeApi Api
+    {
+        get
         {
-            await p.AnnounceAsync(view);
-            return true;
-        });
-
-    public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => CallAsync(p => p.ReadVersionsAsync(wanted));
-
-    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
-        CallAsync(p => p.ReadQuarantinedIndexAsync(after));
-
-    public Task<LogReply> FindInLogAsync(LogRequest request) => CallAsync(p => p.FindInLogAsync(request));
-
-    public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) => CallAsync(p => p.StartSyncAsync(request));
-
-    public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => CallAsync(p => p.ReadPageAsync(request));
-
-    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
-        CallAsync(p => p.ReadSyncChangesAsync(request));
-
-    public Task<MasterReply> StartStreamAsync(StreamRequest request) => CallAsync(p => p.StartStreamAsync(request));
-
-    public Task<MasterReply> ScrubAsync() => CallAsync(p => p.ScrubAsync());
-
-    public Task<MasterReply> CheckStreamAsync(StreamRequest request) => CallAsync(p => p.CheckStreamAsync(request));
-
-    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
-        CallAsync(p => p.GetInvalidationsAsync(request));
-
-    public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) => CallAsync(p => p.FetchAsync(requests));
-
-    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => CallAsync(p => p.ReadSnapshotAsync(query));
-
-    public Task<LocalReply> FetchLocalAsync(string key) => CallAsync(p => p.FetchLocalAsync(key));
-
-    public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => CallAsync(p => p.ListFromPrimaryAsync(query));
-
-    public Task<QueryResult?> QueryOnPrimaryAsync(CommandRequest request) =>
-        CallAsync(p => p.QueryOnPrimaryAsync(request));
-
-    public Task<GatewayInvalidationReply?> PollOnPrimaryAsync(GatewayInvalidationRequest request) =>
-        CallAsync(p => p.PollOnPrimaryAsync(request));
-
-    public Task<MessageReply> CallBrokerOnPrimaryAsync(MessageRequest request) =>
-        CallAsync(p => p.CallBrokerOnPrimaryAsync(request));
-
-    public Task<WatchReply> WatchAsync(ChangesQuery query) => CallAsync(p => p.WatchAsync(query));
-
-    public Task<BackupStart> StartBackupAsync() => CallAsync(p => p.StartBackupAsync());
-
-    public Task<BackupPart> ReadBackupAsync(Guid id) => CallAsync(p => p.ReadBackupAsync(id));
-
-    public Task<bool> EndBackupAsync(Guid id) => CallAsync(p => p.EndBackupAsync(id));
-
-    public Task<RoleResult> StepDownAsync() => CallAsync(p => p.StepDownAsync());
-
-    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        CallAsync(p => p.PutLocalAsync(key, value, contentType));
-
-    public Task<WriteResult> DeleteLocalAsync(string key) => CallAsync(p => p.DeleteLocalAsync(key));
-
-    public Task<ReadResult> GetLocalAsync(string key) => CallAsync(p => p.GetLocalAsync(key));
-
-    public Task<KeysResult> GetKeysAsync(string? after) => CallAsync(p => p.GetKeysAsync(after));
+            IAllCalls calls = DispatchProxy.Create<IAllCalls, Proxy>();
+            ((Proxy)(object)calls).Peer = this;
+            return NodeApi.Of(calls);
+        }
+    }
 
     /// <summary>Starts a call and polls for its reply. A lost message or a restart of the node ends the call.</summary>
     public async Task<TReply> CallInChunksAsync<TReply>(object request)
     {
         var clock = new SimClock(self.Pump, self.Scheduler, 1, TimeSpan.Zero);
         var timeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
-        (IPeer callee, Task reply) = await CallAsync(p => Task.FromResult((p, Start(p, request))))
+        (Node callee, Task<object> reply) = await CallAsync(p => Task.FromResult((p, p.Api.CallAsync(request))))
             .WaitAsync(timeout, clock);
         try
         {
@@ -176,24 +111,34 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
             throw new IOException("the node has left after it had the whole request", exception);
         }
 
-        return await (Task<TReply>)reply;
+        return (TReply)await reply;
     }
 
-    private static Task Start(IPeer callee, object request) =>
-        request switch
-        {
-            WriteRequest write => callee.WriteOnPrimaryAsync(write),
-            CommandRequest query => callee.QueryOnPrimaryAsync(query),
-            _ => callee.ReplicateAsync((ReplicateRequest)request),
-        };
+    private static Task Invoke(Node callee, MethodInfo method, object?[]? arguments)
+    {
+        NodeApi api = callee.Api;
+        object[] parts = [api.Peer, api.Primary, api.Replica, api.SyncSource, api.Named];
+        object part = Array.Find(parts, method.DeclaringType!.IsInstanceOfType)!;
+        return (Task)method.Invoke(part, BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null)!;
+    }
 
-    private Task<T> CallAsync<T>(Func<IPeer, Task<T>> call) =>
+    private Task<T> SendAsync<T>(MethodInfo method, object?[]? arguments) =>
+        CallAsync(callee => (Task<T>)Invoke(callee, method, arguments));
+
+    private Task<bool> SendWithoutResultAsync(MethodInfo method, object?[]? arguments) =>
+        CallAsync(async callee =>
+        {
+            await Invoke(callee, method, arguments);
+            return true;
+        });
+
+    private Task<T> CallAsync<T>(Func<Node, Task<T>> call) =>
         relay is null
             ? network.CallAsync(self, node, call)
-            : network.CallAsync(self, relay, (IPeer _) => PassOnAsync(network.HostAt(relay), call));
+            : network.CallAsync(self, relay, (Node _) => PassOnAsync(network.HostAt(relay), call));
 
     // Runs in the process of the relay.
-    private async Task<T> PassOnAsync<T>(SimHost host, Func<IPeer, Task<T>> call)
+    private async Task<T> PassOnAsync<T>(SimHost host, Func<Node, Task<T>> call)
     {
         if (!network.Membership.KnownTo(host.Name).Names.Contains(node))
         {
@@ -203,5 +148,22 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
         T reply = await network.CallAsync(host, node, call);
         network.RelayedWrites += reply is WriteReply ? 1 : 0;
         return reply;
+    }
+
+    /// <summary>Sends each call of the interfaces through the network.</summary>
+    [SuppressMessage("Performance", "CA1852", Justification = "DispatchProxy makes a subtype")]
+    internal class Proxy : DispatchProxy
+    {
+        private static readonly MethodInfo Send = typeof(SimPeer).GetMethod(
+            nameof(SendAsync),
+            BindingFlags.Instance | BindingFlags.NonPublic
+        )!;
+
+        public SimPeer Peer { get; set; } = null!;
+
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            targetMethod!.ReturnType.GenericTypeArguments is [var result]
+                ? Send.MakeGenericMethod(result).Invoke(Peer, [targetMethod, args])
+                : Peer.SendWithoutResultAsync(targetMethod, args);
     }
 }

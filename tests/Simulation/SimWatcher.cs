@@ -65,7 +65,7 @@ internal sealed class SimWatcher
                 if (runningNodes() is { Count: > 0 } nodes)
                 {
                     _passEra = _resumeToken.IsStart ? _viewLog.Current : _passEra;
-                    Task<ChangesResult> read = nodes[_pump.Random.Next(nodes.Count)]
+                    Task<Reply<ChangesResult>> read = nodes[_pump.Random.Next(nodes.Count)]
                         .ReadChangesAsync(new ChangesQuery(_resumeToken, TimeSpan.FromSeconds(1), _filter))
                         .AsTask();
                     if (await CompletesAsync(read))
@@ -81,9 +81,9 @@ internal sealed class SimWatcher
     private async Task<bool> CompletesAsync(Task request) =>
         await Task.WhenAny(request, Task.Delay(TimeSpan.FromSeconds(10), _clock)) == request;
 
-    private async Task ProcessAsync(ChangesResult changes, List<Node> nodes)
+    private async Task ProcessAsync(Reply<ChangesResult> reply, List<Node> nodes)
     {
-        if (changes.Outcome == ChangesOutcome.Gone)
+        if (reply.Refusal?.Code == RefusalCode.Gone)
         {
             bool isPass = _resumeToken.IsStart || _resumeToken.SnapshotThrough != LogPosition.Zero;
             _pump.Require(
@@ -99,6 +99,11 @@ internal sealed class SimWatcher
                 _state.Clear();
                 listed.Entries.ForEach(entry => _state[entry.Key] = (EntryHeader.Of(entry), entry));
             }
+        }
+
+        if (reply.Value is not { } changes)
+        {
+            return;
         }
 
         for (int i = 0; i < changes.Count; i++)
@@ -129,16 +134,19 @@ internal sealed class SimWatcher
     // Returns null if a request fails; the next poll then returns "gone" again.
     private async Task<(LogPosition Position, List<Entry> Entries)?> RelistAsync(Node node)
     {
-        ListResult list = await node.ListAsync(new ListQuery(_filter.Text ?? "", null, ListQuery.MaxLimit));
-        if (!list.IsAvailable)
+        Reply<ListResult> list = await node.ListAsync(new ListQuery(_filter.Text ?? "", null, ListQuery.MaxLimit));
+        if (list.IsRefused)
         {
             return null;
         }
 
         var read = new List<Entry>();
-        foreach (ListedKey key in list.Keys)
+        foreach (ListedKey key in list.Value!.Keys)
         {
-            ReadResult result = await node.GetAsync(key.Key, new ReadOptions(MinSequence: list.Position.Sequence));
+            ReadResult result = await node.GetAsync(
+                key.Key,
+                new ReadOptions(MinSequence: list.Value!.Position.Sequence)
+            );
             if (result.Entry is { } entry)
             {
                 read.Add(entry);
@@ -149,6 +157,6 @@ internal sealed class SimWatcher
             }
         }
 
-        return (list.Position, read);
+        return (list.Value!.Position, read);
     }
 }

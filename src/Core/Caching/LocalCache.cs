@@ -172,7 +172,7 @@ internal sealed class LocalCache
     /// <param name="elapsed">
     /// The time since the request was sent. This time is subtracted from each time to live.
     /// </param>
-    public void OnWritten(PrimaryRequest request, in WriteResult result, TimeSpan elapsed)
+    public void OnWritten(WriteRequest request, in WriteResult result, TimeSpan elapsed)
     {
         if (!result.IsAcknowledged)
         {

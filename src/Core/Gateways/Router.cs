@@ -81,8 +81,8 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
     /// <param name="send">Sends one attempt to a node.</param>
     /// <param name="clientGone">Cancelled when the client no longer waits. There are then no further attempts.</param>
     public async ValueTask<WriteResult> WriteAsync(
-        PrimaryRequest request,
-        Func<TNode, PrimaryRequest, Task<WriteResult>> send,
+        WriteRequest request,
+        Func<TNode, WriteRequest, Task<WriteResult>> send,
         CancellationToken clientGone = default
     )
     {
@@ -101,7 +101,7 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
         TimeSpan pause = TimeSpan.Zero;
         while (true)
         {
-            PrimaryRequest attempt = attempts.Next;
+            WriteRequest attempt = attempts.Next;
             var call = await SendOnceAsync(Destination.Primary, node => send(node, attempt), timeout, endsAtSilence);
             WriteResult result = ToWriteResult(call);
             if (result.Outcome != WriteOutcome.Unknown)
@@ -175,6 +175,13 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
         }
 
         return result.Reply;
+    }
+
+    /// <summary>Like <c>ReadAsync</c>. Tries another node if one refuses with <see cref="RefusalCode.Unavailable"/>.</summary>
+    public async ValueTask<Reply<T>> AskAsync<T>(Destination destination, Func<TNode, Task<Reply<T>>> call)
+    {
+        var result = await ReadAsync(destination, call, static reply => reply.Refusal?.Code != RefusalCode.Unavailable);
+        return result.Reply ?? Refusal.Unavailable(NoAnswerReason);
     }
 
     /// <summary>Returns the reply to a write, or the failure that stands for a missing reply.</summary>

@@ -11,10 +11,9 @@ namespace Diststore.Core.Nodes;
 /// <summary>Registers the metrics that show the node's current state. They may be read on any thread.</summary>
 /// <param name="meter">The node's meter.</param>
 /// <param name="node">The node.</param>
-/// <param name="store">The node's store.</param>
 /// <param name="roleManager">Has the node's local cache, its source of reads, and the result of its scrub.</param>
-/// <param name="settings">The node's settings.</param>
-internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManager roleManager, NodeSettings settings)
+/// <param name="context">The node's services.</param>
+internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager, NodeContext context)
 {
     private readonly KeyValuePair<string, object?> _nodeNameTag = NodeMeters.TagOf(node.Name);
 
@@ -34,7 +33,7 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
             return roleManager.LocalCache.CurrentState.CompleteThrough?.Sequence ?? 0;
         }
 
-        return store.State.Applied.Sequence;
+        return context.State.Applied.Sequence;
     }
 
     // Returns null if the report lists no voters, which means that this node is not a voter.
@@ -54,10 +53,10 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
             "diststore.sequence.pending",
             unit: null,
             "The last sequence in the log, even if it is not applied yet.",
-            () => store.State.Last.Sequence
+            () => context.State.Last.Sequence
         );
         AddGauge("diststore.sequence.applied", unit: null, "The last sequence that is applied.", () =>
-            store.State.Applied.Sequence
+            context.State.Applied.Sequence
         );
         AddGauge(
             "diststore.sequence.followed",
@@ -78,7 +77,7 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
             () => roleManager.Scrubber.Warnings.Any() ? 1 : 0
         );
         AddGauge("diststore.epoch", unit: null, "The epoch of the view that the node acts in.", () =>
-            store.State.View?.Epoch
+            context.State.View?.Epoch
         );
     }
 
@@ -107,36 +106,36 @@ internal sealed class NodeGauges(Meter meter, Node node, IStore store, RoleManag
             "diststore.voters.missing",
             "{voter}",
             "Voters that do not answer this node. Not reported if this node is not a voter.",
-            () => CountSilentVoters(settings.Voters())
+            () => CountSilentVoters(context.Services.Voters())
         );
     }
 
     private void ObserveSizes()
     {
         AddGauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
-            store.State.Entries
+            context.State.Entries
         );
 
         AddGauge(
             "diststore.idempotency.records",
             "{request}",
             "Idempotency records that the store holds, without short-lived ones.",
-            () => store.State.Idempotency.Count
+            () => context.State.Idempotency.Count
         );
         AddGauge(
             "diststore.idempotency.short.size",
             "By",
             "Bytes of short-lived idempotency records that the store holds.",
-            () => store.State.ShortIdempotencySize
+            () => context.State.ShortIdempotencySize
         );
         AddGauge("diststore.store.local.size", "By", "Bytes of keys and values that the store holds local-only.", () =>
-            store.State.LocalBytes
+            context.State.LocalBytes
         );
         AddGauge("diststore.store.size", "By", "Live bytes of keys and values that the store holds.", () =>
-            store.State.LiveBytes
+            context.State.LiveBytes
         );
         AddGauge("diststore.store.limit", "By", "The quota of the store. Not reported without a quota.", () =>
-            settings.DataMaxBytes > 0 ? settings.DataMaxBytes : null
+            context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : null
         );
         AddGauge("diststore.cache.entries", "{entry}", "Entries in the local cache.", () =>
             roleManager.LocalCache.Count

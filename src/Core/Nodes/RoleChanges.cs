@@ -6,8 +6,8 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Changes roles at an operator's request, and before the node stops. Node scheduler only.</summary>
-internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, TimeSpan answerTimeout)
+/// <summary>Changes roles at an operator's request, and before the node stops.</summary>
+internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, ActiveRequests requests)
 {
     // How long a stopping master waits for another node to take over its role. A learner may have to sync first.
     private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
@@ -25,68 +25,21 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     /// <summary>Records that the node is stopping. Thread-safe.</summary>
     public void OnStopping() => _isStopping = true;
 
-    /// <summary>Passes an operator's request to the registry.</summary>
-    public async Task<RoleResult> CallRegistryAsync(Func<IRegistry, Task<OperatorReply>> request)
-    {
-        try
-        {
-            Task<OperatorReply> call = request(context.Transport.Registry);
-            OperatorReply reply = await call.WaitAsync(answerTimeout, context.Time, context.Stopping);
-            roleManager.Views.Adopt(reply.View);
-
-            return new RoleResult(reply.Outcome, Name, reply.Detail);
-        }
-        catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
-        {
-            context.Log.RegistryCallFailed(e.Message);
-            return new RoleResult(
-                RoleOutcome.Unavailable,
-                Name,
-                "the registry does not answer; the outcome is unknown"
-            );
-        }
-    }
+    /// <summary>Passes an operator's request to the registry. Thread-safe.</summary>
+    public Task<RoleResult> CallRegistryAsync(
+        Func<IRegistry, Task<RoleResult>> request,
+        CancellationToken cancellation
+    ) => ServeAsync(() => CallRegistryOnceAsync(request), cancellation);
 
     /// <summary>
     /// Gives up this node's role at an operator's request. A primary hands its role over to the secondary. A secondary
-    /// or learner stops being a master.
+    /// or learner stops being a master. Thread-safe.
     /// </summary>
-    public async Task<RoleResult> StepDownAsync()
-    {
-        MasterView? view = roleManager.Views.Active;
-        switch (roleManager.Role)
-        {
-            case NodeRole.Primary when view is { OtherInSync: false }:
-                return new RoleResult(
-                    RoleOutcome.Refused,
-                    Name,
-                    $"{Name} is the only in-sync master; no other node can take its role"
-                );
-            case NodeRole.Primary:
-                await roleManager.Primary!.HandOverAsync();
-                break;
-            case NodeRole.Secondary or NodeRole.Learner:
-                HasSteppedDown = true;
-                await AskRegistryToRemoveSelfAsync(roleManager.Views.Active!);
-                break;
-            default:
-                return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is not a master");
-        }
-
-        // A new view is not enough, because it may come from the step-down of the other master.
-        NodeRole role = roleManager.Views.Newest!.RoleOf(context.Self);
-        bool isDone = view!.Primary == context.Self ? role != NodeRole.Primary : role == NodeRole.Cache;
-        return isDone
-            ? new RoleResult(RoleOutcome.Done, Name)
-            : new RoleResult(
-                RoleOutcome.Unavailable,
-                Name,
-                $"the registry has not taken the role from {Name}; try again"
-            );
-    }
+    public Task<RoleResult> StepDownAsync() => ServeAsync(GiveUpRoleAsync, CancellationToken.None);
 
     /// <summary>
     /// Before this node stops, tries for <see cref="HandOverTimeout"/> to give its role as a master to another node.
+    /// Node scheduler only.
     /// </summary>
     public async Task TryLeaveMastersAsync()
     {
@@ -102,6 +55,54 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         {
             // The node has failed meanwhile, and has no role any more.
         }
+    }
+
+    private async Task<RoleResult> ServeAsync(Func<Task<RoleResult>> request, CancellationToken cancellation)
+    {
+        var whenStopped = new RoleResult(Doubt: ActiveRequests.StoppedMessage);
+        RoleResult result = await requests.ServeAsync(request, whenStopped, cancellation);
+        return result with { Node = Name };
+    }
+
+    private async Task<RoleResult> CallRegistryOnceAsync(Func<IRegistry, Task<RoleResult>> request)
+    {
+        try
+        {
+            Task<RoleResult> call = request(context.Transport.Registry);
+            RoleResult reply = await call.WaitAsync(context.Settings.WriteTimeout, context.Time, context.Stopping);
+            roleManager.Views.Adopt(reply.View);
+            return reply;
+        }
+        catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
+        {
+            context.Log.RegistryCallFailed(e.Message);
+            return new RoleResult(Doubt: "the registry does not answer; the outcome is unknown");
+        }
+    }
+
+    private async Task<RoleResult> GiveUpRoleAsync()
+    {
+        MasterView? view = roleManager.Views.Active;
+        switch (roleManager.Role)
+        {
+            case NodeRole.Primary when view is { OtherInSync: false }:
+                string text = $"{Name} is the only in-sync master; no other node can take its role";
+                return RoleResult.Refused(RefusalCode.NotAllowed, text);
+            case NodeRole.Primary:
+                await roleManager.Primary!.HandOverAsync();
+                break;
+            case NodeRole.Secondary or NodeRole.Learner:
+                HasSteppedDown = true;
+                await AskRegistryToRemoveSelfAsync(roleManager.Views.Active!);
+                break;
+            default:
+                return RoleResult.Refused(RefusalCode.NotAllowed, $"{Name} is not a master");
+        }
+
+        // A new view is not enough, because it may come from the step-down of the other master.
+        NodeRole role = roleManager.Views.Newest!.RoleOf(context.Self);
+        bool isDone = view!.Primary == context.Self ? role != NodeRole.Primary : role == NodeRole.Cache;
+        return new RoleResult(Doubt: isDone ? null : $"the registry has not taken the role from {Name}; try again");
     }
 
     // Repeats until this node is no longer a master (its role is then Cache), or until no candidate remains. A

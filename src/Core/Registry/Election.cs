@@ -62,7 +62,7 @@ internal static class Election
             PingReply first = ranking[0];
             if (first.HasReplicatedData)
             {
-                return $"only {first.Id.Name} has data on its disk: {KeyCountText.Of(first.StoredKeys)}";
+                return $"only {first.Id.Name} has data on its disk: {KeyCountText.Of(first.Details.StoredKeys)}";
             }
 
             bool hasWrongClock = NodeComparison.HasWrongClock(first, nodes);
@@ -131,8 +131,8 @@ internal static class Election
         }
 
         // Otherwise a former master with an empty cache would seem to have lost its data.
-        return node.StoredKeys > node.Keys
-            ? $"{count} in its cache and {KeyCountText.Of(node.StoredKeys)} still on disk"
+        return node.Details.StoredKeys > node.Keys
+            ? $"{count} in its cache and {KeyCountText.Of(node.Details.StoredKeys)} still on disk"
             : count;
     }
 

@@ -338,7 +338,8 @@ internal static class FailoverPolicy
 /// <param name="Next">The view.</param>
 /// <param name="Reason">The reason for the change.</param>
 /// <param name="LearnerReason">The reason for which its learner was chosen; null if it has no new learner.</param>
-internal sealed record ViewChange(MasterView Next, string Reason, string? LearnerReason = null);
+/// <param name="HasEvent">False if the primary records the event instead, because it knows the details.</param>
+internal sealed record ViewChange(MasterView Next, string Reason, string? LearnerReason = null, bool HasEvent = true);
 
 /// <summary>The result of <see cref="FailoverPolicy.Decide"/>.</summary>
 /// <param name="Change">The next view; <see langword="null"/> if the stored view stays.</param>

@@ -129,7 +129,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         MasterView next = view with { Epoch = epoch + 1, Other = null, OtherInSync = false };
-        return await ReplaceAsync(stored, next, EventRecorder.DroppedByPrimary);
+        return await ReplaceAsync(stored, new ViewChange(next, "the primary lost the other master", HasEvent: false));
     }
 
     /// <inheritdoc/>
@@ -494,7 +494,7 @@ public sealed class MasterRegistry : IRegistry
     {
         try
         {
-            await _transport.Peer(member).AnnounceAsync(view).WaitAsync(FailureDetector.PingTimeout, _time);
+            await _transport.Node(member).Peer.AnnounceAsync(view).WaitAsync(FailureDetector.PingTimeout, _time);
         }
         catch (Exception e)
         {
@@ -537,8 +537,8 @@ public sealed class MasterRegistry : IRegistry
         try
         {
             PingReply reply = await _transport
-                .Peer(name)
-                .PingAsync(write)
+                .Node(name)
+                .Peer.PingAsync(write)
                 .WaitAsync(FailureDetector.PingTimeout, _time);
             if (write)
             {
@@ -560,7 +560,7 @@ public sealed class MasterRegistry : IRegistry
     public static TimeSpan MaxMaintenance { get; } = TimeSpan.FromDays(1);
 
     /// <inheritdoc/>
-    public async Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time)
+    public async Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time)
     {
         if (time < TimeSpan.Zero || time > MaxMaintenance)
         {
@@ -573,7 +573,7 @@ public sealed class MasterRegistry : IRegistry
             string detail =
                 $"there is no restart grace with Masters:MinInSync={_settings.MinInSync}, "
                 + "because writes need another master at once";
-            return new OperatorReply(RoleOutcome.Refused, detail, stored.View);
+            return RoleResult.Refused(RefusalCode.NotAllowed, detail, stored.View);
         }
 
         MasterId? master = stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
@@ -582,8 +582,8 @@ public sealed class MasterRegistry : IRegistry
         if (stored.View is not { } view || view.IsSplitBrain || !isMasterOrInGrace)
         {
             return _transport.Members.Contains(node)
-                ? new OperatorReply(RoleOutcome.Refused, $"{node} is not a master in sync", stored.View)
-                : new OperatorReply(RoleOutcome.UnknownNode, $"no live node has the name {node}", stored.View);
+                ? RoleResult.Refused(RefusalCode.NotAllowed, $"{node} is not a master in sync", stored.View)
+                : RoleResult.Refused(RefusalCode.UnknownNode, $"no live node has the name {node}", stored.View);
         }
 
         Guid store = master?.StoreId ?? grace!.StoreId;
@@ -591,7 +591,7 @@ public sealed class MasterRegistry : IRegistry
         bool hasMaintenance = Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
         if (endsMaintenance && grace is null && !hasMaintenance)
         {
-            return new OperatorReply(RoleOutcome.Done, Detail: null, view);
+            return new RoleResult(View: view);
         }
 
         _detector = _detector.WithMaintenanceReset(store);
@@ -616,7 +616,7 @@ public sealed class MasterRegistry : IRegistry
     }
 
     /// <inheritdoc/>
-    public async Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss)
+    public async Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss)
     {
         StoredView stored = await _storage.ReadAsync();
         CommittedLog? committed = FindCommittedPosition(stored);
@@ -627,7 +627,7 @@ public sealed class MasterRegistry : IRegistry
         Guid cluster = stored.View?.ClusterIdentity ?? clusterOfNode;
         Dictionary<string, PingReply> writableNodes = ClusterIdentity.ExcludeForeign(cluster, replies.WritableNodes);
         Dictionary<string, PingReply> allNodes = ClusterIdentity.ExcludeForeign(cluster, replies.AllNodes);
-        OperatorReply? refusal = ViewRecovery.FindForcedElectionRefusal(
+        RoleResult? refusal = ViewRecovery.FindForcedElectionRefusal(
             node,
             acceptsDataLoss,
             stored.View,
@@ -655,18 +655,17 @@ public sealed class MasterRegistry : IRegistry
         return await ReplaceForOperatorAsync(stored, change);
     }
 
-    private async Task<OperatorReply> ReplaceForOperatorAsync(StoredView stored, ViewChange change)
+    private async Task<RoleResult> ReplaceForOperatorAsync(StoredView stored, ViewChange change)
     {
         MasterView? current = await ReplaceAsync(stored, change);
         if (current == change.Next)
         {
-            return new OperatorReply(RoleOutcome.Done, Detail: null, current);
+            return new RoleResult(View: current);
         }
 
-        return new OperatorReply(
-            RoleOutcome.Unavailable,
-            "the storage did not answer, or stored another view; check the cluster before you try again",
-            current
+        return new RoleResult(
+            Doubt: "the storage did not answer, or stored another view; check the cluster before you try again",
+            View: current
         );
     }
 

@@ -22,7 +22,11 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
     public void NewView(MasterView? former, ViewChange change)
     {
         LogNewView(change.Next, change.Reason, former);
-        events.NewView(former, change.Next, change.Reason);
+        if (change.HasEvent)
+        {
+            events.NewView(former, change.Next, change.Reason);
+        }
+
         if (change.LearnerReason is { } learnerReason)
         {
             events.LearnerElected(change.Next.Other!.Name, learnerReason);

@@ -88,7 +88,7 @@ internal static class ViewRecovery
     /// </param>
     /// <param name="writableNodes">The replies of nodes whose store accepts writes.</param>
     /// <param name="allNodes">The replies of all nodes, including those whose disk has failed.</param>
-    public static OperatorReply? FindForcedElectionRefusal(
+    public static RoleResult? FindForcedElectionRefusal(
         string node,
         bool acceptsDataLoss,
         MasterView? stored,
@@ -99,13 +99,13 @@ internal static class ViewRecovery
     {
         if (!writableNodes.TryGetValue(node, out PingReply? chosen))
         {
-            return new OperatorReply(RoleOutcome.UnknownNode, $"no live node named {node} answers", stored);
+            return RoleResult.Refused(RefusalCode.UnknownNode, $"no live node named {node} answers", stored);
         }
 
         if (!chosen.IsEligible)
         {
-            return new OperatorReply(
-                RoleOutcome.Refused,
+            return RoleResult.Refused(
+                RefusalCode.NotAllowed,
                 $"{node} has Masters:Eligible=false; choose another node, or change that setting",
                 stored
             );
@@ -143,8 +143,8 @@ internal static class ViewRecovery
             return wasInSync && (committed is null || !committed.IsMissingIn(reply, view!));
         }
 
-        OperatorReply Refuse(string problem) =>
-            new(RoleOutcome.Refused, $"{problem}. {DescribeStores(allNodes.Values)}", stored);
+        RoleResult Refuse(string problem) =>
+            RoleResult.Refused(RefusalCode.NotAllowed, $"{problem}. {DescribeStores(allNodes.Values)}", stored);
     }
 
     private static string DescribeStores(IEnumerable<PingReply> replies)
@@ -154,6 +154,6 @@ internal static class ViewRecovery
     }
 
     private static string DescribeStore(PingReply reply) =>
-        $"{reply.Id.Name} holds {KeyCountText.Of(reply.StoredKeys)} on disk, up to {reply.Last}, "
+        $"{reply.Id.Name} holds {KeyCountText.Of(reply.Details.StoredKeys)} on disk, up to {reply.Last}, "
         + $"from {reply.View?.ToString() ?? "no view"}";
 }

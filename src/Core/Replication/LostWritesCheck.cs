@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -148,18 +149,22 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         return true;
     }
 
-    private Task<LogReply?> FindInPrimaryLogAsync(MasterView view, LogPosition position) =>
-        context.CallAsync(view.Primary.Name, peer => peer.FindInLogAsync(new LogRequest(view, position)));
+    private Task<Reply<LogPresence>?> FindInPrimaryLogAsync(MasterView view, LogPosition position) =>
+        context.CallAsync(view.Primary.Name, node => node.Primary.FindInLogAsync(new LogRequest(view, position)));
 
     // Returns whether the primary's log has the position, or null if the primary cannot tell yet. Adopts the reply's
     // view.
-    private bool? PrimaryHasPosition(MasterView view, LogReply? reply)
+    private bool? PrimaryHasPosition(MasterView view, Reply<LogPresence>? reply)
     {
-        views.Adopt(reply?.View);
+        if (reply is null or { IsRefused: true })
+        {
+            views.Adopt(reply?.Refusal?.View);
+            return null;
+        }
 
         // TooOld means that the primary no longer knows the epochs of such old positions. This is no evidence of a
         // loss.
-        return reply?.Presence switch
+        return reply.Value switch
         {
             LogPresence.Contained or LogPresence.TooOld => true,
             LogPresence.Missing when views.IsNewest(view) => false,

@@ -101,7 +101,7 @@ internal sealed class MessageBacklog
         }
 
         bool hasMore = (messages ?? events) is not null;
-        return new MessageReply(MessageOutcome.Done, _timeline, hasMore ? position : End, [.. read], hasMore);
+        return new MessageReply(_timeline, hasMore ? position : End, [.. read], hasMore);
 
         // Returns the first publication that is not taken.
         LinkedListNode<Publication>? TakeIfAtPosition(LinkedListNode<Publication>? node)

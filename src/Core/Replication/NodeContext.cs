@@ -38,6 +38,8 @@ internal sealed class NodeContext
 
     public required NodeSettings Settings { get; init; }
 
+    public required NodeServices Services { get; init; }
+
     public string Name => Settings.Name;
 
     /// <summary>The node's store, wrapped so that the node learns of each failed operation.</summary>
@@ -51,6 +53,8 @@ internal sealed class NodeContext
 
     public required TaskScheduler Scheduler { private get; init; }
 
+    public bool IsOnScheduler => TaskScheduler.Current == Scheduler;
+
     public required TimeProvider Time { get; init; }
 
     /// <summary>The current timestamp, for <see cref="TimeSince"/>.</summary>
@@ -58,7 +62,15 @@ internal sealed class NodeContext
 
     public DateTimeOffset UtcNow => Time.GetUtcNow();
 
-    public required Random Random { get; init; }
+    public required Random Random
+    {
+        get
+        {
+            AssertOnScheduler();
+            return field;
+        }
+        init;
+    }
 
     /// <summary>The text log, for operators.</summary>
     public required ILogger Log { get; init; }
@@ -98,12 +110,21 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Returns the node of that name, see <see cref="ITransport.Peer"/>. Calls to the primary go through the
+    /// Returns the node of that name, see <see cref="ITransport.Node"/>. Calls to the primary go through the
     /// <see cref="Relay"/>, if there is one. Calls between the masters use <see cref="Transport"/> instead.
     /// Thread-safe.
     /// </summary>
-    public IPeer Peer(string node) =>
-        Relay is { } relay && relay.Primary == node ? Transport.PeerThrough(relay.Name, node) : Transport.Peer(node);
+    public NodeApi Node(string node) =>
+        Relay is { } relay && relay.Primary == node ? Transport.NodeThrough(relay.Name, node) : Transport.Node(node);
+
+    /// <summary>Throws unless the caller runs on the node's scheduler. It costs one read of a thread's variable.</summary>
+    public void AssertOnScheduler()
+    {
+        if (!IsOnScheduler)
+        {
+            throw new InvalidOperationException("This part of the node may be used only on the node's scheduler.");
+        }
+    }
 
     /// <summary>Returns the time that has passed since a <see cref="Timestamp"/>. Thread-safe.</summary>
     public TimeSpan TimeSince(long timestamp) => Time.GetElapsedTime(timestamp);
@@ -209,7 +230,11 @@ internal sealed class NodeContext
     /// result to <see cref="Task.WhenAny(Task[])"/>: if the delay were cancelled, the combined task would complete on
     /// the thread pool, outside the node's scheduler.
     /// </summary>
-    public Task Delay(TimeSpan delay) => Task.Delay(delay, Time, Stopping);
+    public Task Delay(TimeSpan delay)
+    {
+        AssertOnScheduler();
+        return Task.Delay(delay, Time, Stopping);
+    }
 
     /// <summary>
     /// Waits until the clock reaches the next multiple of <paramref name="period"/>, but at least half a period.
@@ -232,17 +257,18 @@ internal sealed class NodeContext
     /// Calls another node. Returns <see langword="null"/> if no answer came in time. The outcome of the call is then
     /// unknown, whatever the cause. The default timeout is <see cref="NodeSettings.ReplyTimeout"/>.
     /// </summary>
-    public Task<T?> CallAsync<T>(string node, Func<IPeer, Task<T>> call, TimeSpan? timeout = null)
-        where T : class? => CallAsync(node, (ITransport _) => call(Peer(node)), timeout);
+    public Task<T?> CallAsync<T>(string node, Func<NodeApi, Task<T>> call, TimeSpan? timeout = null)
+        where T : class? => CallAsync(node, () => call(Node(node)), timeout);
 
-    /// <inheritdoc cref="CallAsync{T}(string, Func{IPeer, Task{T}}, TimeSpan?)"/>
-    public async Task<T?> CallAsync<T>(string node, Func<ITransport, Task<T>> call, TimeSpan? timeout = null)
+    /// <summary>The same, for a caller that chooses the way to the node itself.</summary>
+    public async Task<T?> CallAsync<T>(string node, Func<Task<T>> call, TimeSpan? timeout = null)
         where T : class?
     {
+        AssertOnScheduler();
         try
         {
             timeout ??= Settings.ReplyTimeout;
-            return await call(Transport).WaitAsync(timeout.Value, Time, CancellationForCallsTo(node));
+            return await call().WaitAsync(timeout.Value, Time, CancellationForCallsTo(node));
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
@@ -271,6 +297,7 @@ internal sealed class NodeContext
     /// </summary>
     public async Task<MasterView?> CallRegistryAsync(Func<IRegistry, Task<MasterView?>> call)
     {
+        AssertOnScheduler();
         try
         {
             return await call(Transport.Registry).WaitAsync(Settings.ReplyTimeout, Time, Stopping);
@@ -288,7 +315,7 @@ internal sealed class NodeContext
         IEnumerable<string> others = Transport.Members.Where(name => name != Self.Name);
         return Task.WhenAll(others.Select(PingAsync));
 
-        Task<PingReply?> PingAsync(string name) => CallAsync(name, static peer => peer.PingAsync(write: false));
+        Task<PingReply?> PingAsync(string name) => CallAsync(name, static node => node.Peer.PingAsync(write: false));
     }
 
     /// <summary>Reads the stored view. <c>IsAnswered</c> is false if the registry did not answer.</summary>

@@ -97,19 +97,8 @@ public sealed record NodeSettings
     /// <summary>The duration of the restart grace for a master that stopped gracefully.</summary>
     public TimeSpan RestartGrace { get; init; }
 
-    /// <summary>
-    /// Evaluates commands while this node is the primary. Only a node that gets no commands may lack it.
-    /// </summary>
-    public ICommandEngine? Commands { get; init; }
-
     /// <summary>The limits of large commands; null to refuse them.</summary>
     public CommandLimits? LargeLimits { get; init; }
-
-    /// <summary>Evaluates the batches whose commands may be slow. If null, the node's scheduler does that.</summary>
-    public ICommandThread? CommandThread { get; init; }
-
-    /// <summary>Creates a thread for queries. If null, the node's scheduler evaluates them.</summary>
-    public Func<ICommandThread>? NewQueryThread { get; init; }
 
     /// <summary>The URL of the node's HTTP API, for operators.</summary>
     public string? Url { get; init; }
@@ -119,22 +108,6 @@ public sealed record NodeSettings
 
     /// <summary>The node's release, for operators.</summary>
     public string? Version { get; init; }
-
-    /// <summary>
-    /// Returns the problems that the operator should act on, such as an expiring certificate. Thread-safe.
-    /// </summary>
-    public Func<IReadOnlyList<string>> Warnings { get; init; } = static () => [];
-
-    /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
-    public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
-
-    /// <summary>
-    /// Returns why the voter of this node has not counted toward a quorum since its start, or null. Thread-safe.
-    /// </summary>
-    public Func<string?> VoterProblem { get; init; } = static () => null;
-
-    /// <summary>Returns the nodes that are down. Thread-safe.</summary>
-    public Func<IReadOnlyList<DownNode>> Down { get; init; } = static () => [];
 
     /// <summary>True if the node's HTTP API requires an access token, for operators.</summary>
     public bool RequiresToken { get; init; }

@@ -9,7 +9,7 @@ internal sealed record Relay(string Name, string Primary);
 
 /// <summary>
 /// Selects a <see cref="Relay"/> while this node does not reach the primary, but another node does.
-/// <see cref="NodeContext.Peer"/> then sends every call for the primary through the relay. Node scheduler only.
+/// <see cref="NodeContext.Node"/> then sends every call for the primary through the relay. Node scheduler only.
 /// </summary>
 internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 {
@@ -60,10 +60,10 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 
         // The direct ping and the pings through the candidates start together. Otherwise a primary that pauses briefly
         // could miss the direct ping and answer a later relayed one, and the direct link would seem to be cut.
-        Task<PingReply?> directPing = PingAsync(primary, transport => transport.Peer(primary));
+        Task<PingReply?> directPing = PingAsync(primary, () => context.Transport.Node(primary));
         string[] candidates = NextCandidates(primary);
         PingReply?[] replies = await Task.WhenAll(
-            candidates.Select(relay => PingAsync(primary, transport => transport.PeerThrough(relay, primary)))
+            candidates.Select(relay => PingAsync(primary, () => context.Transport.NodeThrough(relay, primary)))
         );
         string? workingRelay = candidates.Where((_, i) => replies[i] is not null).FirstOrDefault();
         bool hasDirectReply = await directPing is not null;
@@ -116,6 +116,6 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
         return [.. preferred.Union(roundRobin).Take(MaxCandidates)];
     }
 
-    private Task<PingReply?> PingAsync(string primary, Func<ITransport, IPeer> route) =>
-        context.CallAsync(primary, transport => route(transport).PingAsync(write: false));
+    private Task<PingReply?> PingAsync(string primary, Func<NodeApi> route) =>
+        context.CallAsync(primary, () => route().Peer.PingAsync(write: false));
 }

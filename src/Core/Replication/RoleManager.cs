@@ -48,7 +48,15 @@ internal sealed class RoleManager
     public NodeRole Role => Views.Role;
 
     /// <summary>The work of the primary; <see langword="null"/> in any other role.</summary>
-    public PrimaryRole? Primary { get; private set; }
+    public PrimaryRole? Primary
+    {
+        get
+        {
+            _context.AssertOnScheduler();
+            return field;
+        }
+        private set;
+    }
 
     /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
     public Learner? Learner
@@ -89,12 +97,6 @@ internal sealed class RoleManager
 
     /// <summary>Called after this node has begun to act in a new view.</summary>
     public Action? OnViewEntered { get; set; }
-
-    /// <summary>
-    /// Passes a request to the primary's role. If this node is not the primary, refuses it with the newest known view.
-    /// </summary>
-    public Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
-        Primary is { } primary ? handle(primary) : Task.FromResult(refuse(Views.Newest));
 
     /// <summary>
     /// Begins to serve reads as the primary. Called when this node has applied the whole log that it took over.

@@ -54,6 +54,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     /// </summary>
     public void Adopt(MasterView? view)
     {
+        context.AssertOnScheduler();
         if (view is null)
         {
             return;

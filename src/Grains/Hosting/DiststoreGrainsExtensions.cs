@@ -29,7 +29,12 @@ public static class DiststoreGrainsExtensions
     /// <see cref="IViewStorage"/> and <see cref="IRequestStats"/>. The silo's name must be the node's name. If the
     /// caller has registered an <see cref="EventLog"/>, the node uses that one.
     /// </summary>
-    public static ISiloBuilder AddDiststoreGrains(this ISiloBuilder builder, NodeSettings settings, int maxValueBytes)
+    public static ISiloBuilder AddDiststoreGrains(
+        this ISiloBuilder builder,
+        NodeSettings settings,
+        NodeServices nodeServices,
+        int maxValueBytes
+    )
     {
         IServiceCollection services = builder.Services;
         services.TryAddSingleton(TimeProvider.System);
@@ -43,7 +48,8 @@ public static class DiststoreGrainsExtensions
             new Random(),
             provider.GetRequiredService<ILogger<Node>>(),
             provider.GetService<IMeterFactory>(),
-            provider.GetRequiredService<EventRecorder>()
+            provider.GetRequiredService<EventRecorder>(),
+            nodeServices
         ));
         services.AddSingleton(provider => new ClusterMembers(
             provider.GetRequiredService<IClusterMembershipService>(),
@@ -51,7 +57,7 @@ public static class DiststoreGrainsExtensions
             settings.Name
         ));
         services.AddSingleton<ITransport, GrainTransport>();
-        services.AddSingleton(new GatewayRequests(maxValueBytes, settings.Commands));
+        services.AddSingleton(new GatewayRequests(maxValueBytes, nodeServices.Commands));
         services.AddSingleton<ClusterMonitor>();
         services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(
             provider.GetRequiredService<ClusterMonitor>(),

@@ -471,7 +471,7 @@ internal sealed class Dispatcher(Session session)
         // A client library repeats its setup commands only when it connects again.
         bool isSetup = command.Spec.Has(SessionFlags.Setup);
         command.ClosesConnection = isSetup && (failure.IsClusterFailure || failure.Code == "OOM");
-        session.IsClosing |= command.ClosesConnection || (isSetup && failure.Text == Failure.MaxClients);
+        session.IsClosing |= command.ClosesConnection;
         if (!command.IsSilent && !command.ClosesConnection)
         {
             session.Replies.Error(failure.Text);

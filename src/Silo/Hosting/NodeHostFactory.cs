@@ -128,13 +128,13 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
             GuardPorts(silo.Services, identity);
         }
 
-        NodeSettings nodeSettings = settings.ToNodeSettings() with
+        NodeServices nodeServices = settings.ToNodeServices() with
         {
             Voters = () => clustering.Voters,
             VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,
         };
-        silo.AddDiststoreGrains(nodeSettings, (int)settings.Limits.MaxValueBytes.Bytes);
+        silo.AddDiststoreGrains(settings.ToNodeSettings(), nodeServices, (int)settings.Limits.MaxValueBytes.Bytes);
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();
@@ -175,7 +175,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
     {
         services.AddSingleton(settings);
         services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<Node>());
-        services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>());
+        services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>().Access);
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();
         services.AddSingleton<IDatagrams>(static provider => provider.GetRequiredService<DatagramSockets>());

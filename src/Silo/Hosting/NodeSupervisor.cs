@@ -80,7 +80,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         if (_node is { } node)
         {
             // A failed ping also proves that the scheduler runs.
-            Task ping = node.PingAsync(write: false);
+            Task ping = node.Api.Peer.PingAsync(write: false);
             await ping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

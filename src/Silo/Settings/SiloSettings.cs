@@ -127,23 +127,28 @@ internal sealed record SiloSettings : CommonSettings
         return [.. names.Select(settings.ForNode)];
     }
 
-    public NodeSettings ToNodeSettings() =>
+    public NodeServices ToNodeServices() =>
         new()
         {
-            Name = Node.Name,
-            Url = Url,
-            RedisUrl = RedisUrl?.OriginalString,
             Warnings = () => CurrentWarnings,
-            Version = ProductVersion.Text,
-            RequiresToken = HasTokens,
             Commands = new CommandEngine(),
-            LargeLimits = CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes),
             CommandThread = new CommandThread(
                 TimeProvider.System,
                 onStuck: Environment.FailFast,
                 stuckTime: Redis.MaxCommandTime.Value + StuckMargin
             ),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
+        };
+
+    public NodeSettings ToNodeSettings() =>
+        new()
+        {
+            Name = Node.Name,
+            Url = Url,
+            RedisUrl = RedisUrl?.OriginalString,
+            Version = ProductVersion.Text,
+            RequiresToken = HasTokens,
+            LargeLimits = CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes),
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
             DataMaxBytes = Data.MaxBytes.Bytes,
             EvictableDatabases = EvictableDatabases,

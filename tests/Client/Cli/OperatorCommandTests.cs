@@ -267,13 +267,16 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Contains("a is the primary, b the secondary", several.Error, StringComparison.Ordinal);
         Assert.Equal(["step-down b", "step-down "], _server.Store.RoleWishes);
 
-        _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Refused, "a", "nobody could take the role");
+        _server.Store.RoleAnswer = new RoleResult(
+            new Refusal(RefusalCode.NotAllowed, "nobody could take the role"),
+            Node: "a"
+        );
         CliRun refused = await CliRun.OfAsync(_server, "step-down", "b");
         Assert.Equal((5, ""), Said(refused));
         Assert.Contains("nobody could take the role", refused.Error, StringComparison.Ordinal);
-        _server.Store.RoleAnswer = new RoleResult(RoleOutcome.UnknownNode, "a");
+        _server.Store.RoleAnswer = new RoleResult(new Refusal(RefusalCode.UnknownNode, "refused"), Node: "a");
         Assert.Equal(5, (await CliRun.OfAsync(_server, "step-down", "x")).Code);
-        _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Unavailable, "a");
+        _server.Store.RoleAnswer = new RoleResult(Doubt: "refused", Node: "a");
         Assert.Equal(4, (await CliRun.OfAsync(_server, "step-down", "b", "--timeout", "0.5")).Code);
     }
 
@@ -303,9 +306,8 @@ public sealed class OperatorCommandTests : IAsyncLifetime
 
         Assert.Equal(2, _server.Store.RoleWishes.Count);
         _server.Store.RoleAnswer = new RoleResult(
-            RoleOutcome.Refused,
-            "a",
-            "d is no master in sync whose data is on disk"
+            new Refusal(RefusalCode.NotAllowed, "d is no master in sync whose data is on disk"),
+            Node: "a"
         );
         Assert.Equal(5, (await CliRun.OfAsync(_server, "maintenance", "d", "--for", "60")).Code);
     }
@@ -315,7 +317,10 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         _server.Store.Status = () =>
             Of("a", "b", true, ["a"], Live("b", NodeRole.Secondary, 9, 90), Live("c", NodeRole.Cache, 1_000, 88));
-        _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Refused, "b", "acknowledged writes may be lost");
+        _server.Store.RoleAnswer = new RoleResult(
+            new Refusal(RefusalCode.NotAllowed, "acknowledged writes may be lost"),
+            Node: "b"
+        );
 
         CliRun refused = await new Surroundings { Typed = "y" }.RunAsync(_server, "force-election", "b");
         Assert.Equal((1, ""), Said(refused));

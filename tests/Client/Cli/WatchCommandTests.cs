@@ -2,6 +2,7 @@ using System.Text;
 using System.Threading.Channels;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Tests.Common.Http;
 
@@ -73,7 +74,9 @@ public sealed class WatchCommandTests : IAsyncLifetime
     public async Task A_watch_starts_over_if_changes_are_no_longer_available()
     {
         _server.Store.Changes = static query =>
-            query.Since.Position.Sequence == 2 ? new ChangesResult(ChangesOutcome.Gone, [], FakeStore.Name) : null;
+            query.Since.Position.Sequence == 2
+                ? new Reply<ChangesResult>(null, new Refusal(RefusalCode.Gone, "refused"), FakeStore.Name)
+                : null;
         CliRun run = await CliRun.OfAsync(_server, "watch", "--since", "1-2", "--once");
         Assert.Equal((0, "put\t1-1\ta/1\ndelete\t1-5\tb\n"), (run.Code, WithoutIds(run.Output)));
         Assert.Contains("starting over", run.Error, StringComparison.Ordinal);

@@ -18,6 +18,14 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     private static readonly NodeInstruments Instruments = new(Name, null);
 
+    private static readonly MasterView View = new(
+        3,
+        Guid.Empty,
+        new MasterId(Name, Guid.Empty, Guid.Empty),
+        null,
+        false
+    );
+
     // Latest change of each key, including tombstones.
     private readonly ConcurrentDictionary<string, Entry> _changes = new();
     private readonly ConcurrentDictionary<Guid, Queue<byte[]>> _backups = new(); // remaining parts
@@ -64,13 +72,13 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     public ListQuery? AskedList { get; private set; }
 
     /// <summary>Replaces the result of reads of changes, unless it returns null.</summary>
-    public Func<ChangesQuery, ChangesResult?>? Changes { get; set; }
+    public Func<ChangesQuery, Reply<ChangesResult>?>? Changes { get; set; }
 
     /// <summary>The number of reads of changes for each position.</summary>
     public ConcurrentDictionary<LogPosition, int> ChangeReads { get; } = new();
 
     /// <summary>Replaces the result of reads of a node's keys, unless it returns null.</summary>
-    public Func<string?, string?, KeysResult?>? Keys { get; set; }
+    public Func<string?, string?, Reply<KeysResult>?>? Keys { get; set; }
 
     /// <summary>The number of a node's keys in one page.</summary>
     public int KeysPerPage { get; set; } = 3;
@@ -163,13 +171,14 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     }
 
     /// <summary>Finds no collection.</summary>
-    public ValueTask<QueryResult> QueryAsync(CommandRequest request) =>
-        new(new QueryResult([new PipelineResult([new CommandResult(CommandStatus.Ok, Reply: [])], Versions: [])]));
+    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
+        new(
+            new Reply<PipelineResult[]>([
+                new PipelineResult([new CommandResult(CommandStatus.Ok, Reply: [])], Versions: []),
+            ])
+        );
 
-    public async ValueTask<WriteResult> WriteAsync(
-        PrimaryRequest request,
-        CancellationToken cancellationToken = default
-    )
+    public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {
         var transaction = (Transaction)request;
         await Task.Yield();
@@ -205,8 +214,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             }
         }
 
-        pending.AnswerAsEvaluated(null, new CommittedPosition(Guid.Empty, _sequence));
-        return WritePath.ToResult(await pending.Reply, Name);
+        pending.AnswerAsEvaluated(View, new CommittedPosition(Guid.Empty, _sequence));
+        return (await pending.Reply).Result with { Node = Name };
     }
 
     public async ValueTask<PrefixDeleteResult> DeleteAsync(
@@ -270,7 +279,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         CancellationToken cancellationToken = default
     ) => default;
 
-    public async ValueTask<ChangesResult> ReadChangesAsync(
+    public async ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
     )
@@ -293,7 +302,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             {
                 return Counted(
                     query.Filter == default
-                        ? new ChangesResult(ChangesOutcome.Page, changed, Name)
+                        ? new Reply<ChangesResult>(new(changed), Node: Name)
                         : Scanned(after, changed)
                 );
             }
@@ -308,27 +317,28 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             }
         }
 
-        ChangesResult Scanned(Entry[] after, Entry[] shown)
+        Reply<ChangesResult> Scanned(Entry[] after, Entry[] shown)
         {
             LogPosition through = after.Length > 0 ? after[^1].Version : default;
-            return new ChangesResult(
-                ChangesOutcome.Page,
-                query.Filter.OmitsValues ? [] : shown,
-                Name,
-                Through: through,
-                ReadAt: through,
-                Headers: query.Filter.OmitsValues ? [.. shown.Select(EntryHeader.Of)] : null
+            return new Reply<ChangesResult>(
+                new(
+                    query.Filter.OmitsValues ? [] : shown,
+                    Through: through,
+                    ReadAt: through,
+                    Headers: query.Filter.OmitsValues ? [.. shown.Select(EntryHeader.Of)] : null
+                ),
+                Node: Name
             );
         }
 
-        ChangesResult Counted(ChangesResult result)
+        Reply<ChangesResult> Counted(Reply<ChangesResult> result)
         {
             ChangeReads.AddOrUpdate(query.Since.Position, 1, static (_, count) => count + 1);
             return result;
         }
     }
 
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
+    public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         AskedList = query;
         Listing?.Invoke(query);
@@ -350,33 +360,15 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                     query.Fields == ListFields.Values ? entry.Value : null
                 )),
         ];
-        if (query.Fields == ListFields.Count)
-        {
-            return ValueTask.FromResult(
-                new ListResult(
-                    Read is null,
-                    [],
-                    null,
-                    default,
-                    Name,
-                    Count: keys.Length,
-                    ValueBytes: keys.Sum(static key => (long)key.SizeBytes)
-                )
-            );
-        }
-
         bool more = keys.Length > query.Limit;
-        string? next = more ? keys[^2].Key : null;
-        return ValueTask.FromResult(
-            new ListResult(
-                Read is null,
-                more ? keys[..^1] : keys,
-                next,
-                ListedUpTo ?? new LogPosition(1, _sequence),
-                Name,
-                Totals: new KeyTotals(new(new long[KeyCounts.Length]), 0, 0, 0, InSync: 1, EvictableDatabases: [])
-            )
-        );
+        var totals = new KeyTotals(new(new long[KeyCounts.Length]), 0, 0, 0, InSync: 1, EvictableDatabases: []);
+        LogPosition position = ListedUpTo ?? new LogPosition(1, _sequence);
+        ListResult page =
+            query.Fields == ListFields.Count
+                ? new([], null, default, keys.Length, keys.Sum(static key => (long)key.SizeBytes))
+                : new(more ? keys[..^1] : keys, more ? keys[^2].Key : null, position, Totals: totals);
+        Reply<ListResult> reply = Read is null ? page : Refusal.Unavailable("no master can list keys now");
+        return new(reply.From(Name));
     }
 
     public ValueTask<ReadResult> GetLocalAsync(
@@ -390,8 +382,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             )
             : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellationToken);
 
-    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
-        ValueTask.FromResult(new BackupStart(BackupOutcome.Started, Name, BeginBackup()));
+    public ValueTask<Reply<Guid>> StartBackupAsync(CancellationToken cancellationToken = default) =>
+        ValueTask.FromResult(new Reply<Guid>(BeginBackup(), Node: Name));
 
     public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default) =>
         ValueTask.FromResult(new BackupPart(_backups[id].TryDequeue(out byte[]? part) ? part : []));
@@ -448,7 +440,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                 )
         );
 
-    public async ValueTask<KeysResult> GetKeysAsync(
+    public async ValueTask<Reply<KeysResult>> GetKeysAsync(
         string? node,
         string? after,
         CancellationToken cancellationToken = default
@@ -462,7 +454,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
         if (node is not (null or Name))
         {
-            return new KeysResult(KeysOutcome.UnknownNode, [], null, "");
+            return new Reply<KeysResult>(null, new Refusal(RefusalCode.UnknownNode, "refused"));
         }
 
         string[] keys =
@@ -474,8 +466,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                 .Where(key => after is null || KeyOrder.Instance.Compare(key, after) > 0),
         ];
         return keys.Length <= KeysPerPage
-            ? new KeysResult(KeysOutcome.Page, keys, null, Name)
-            : new KeysResult(KeysOutcome.Page, keys[..KeysPerPage], keys[KeysPerPage - 1], Name);
+            ? new Reply<KeysResult>(new(keys, null), Node: Name)
+            : new Reply<KeysResult>(new(keys[..KeysPerPage], keys[KeysPerPage - 1]), Node: Name);
     }
 
     public RoleResult? RoleAnswer { get; set; }
@@ -485,7 +477,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
     {
         RoleWishes.Add($"step-down {node}");
-        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
+        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(Node: Name));
     }
 
     /// <summary>Whether writes are possible.</summary>
@@ -502,7 +494,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     )
     {
         RoleWishes.Add($"maintain {node} {time.TotalSeconds}");
-        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
+        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(Node: Name));
     }
 
     public ValueTask<RoleResult> ForceElectionAsync(
@@ -512,7 +504,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     )
     {
         RoleWishes.Add($"force {node} {acceptsDataLoss}");
-        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
+        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(Node: Name));
     }
 
     /// <summary>Replaces the state of the cluster, if set.</summary>
@@ -525,13 +517,9 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             return ValueTask.FromResult(status());
         }
 
-        var master = new MasterId(Name, Guid.Empty, Guid.Empty);
         return ValueTask.FromResult(
             new ClusterStatus(
-                new MastersStatus(
-                    new MasterView(3, Guid.Empty, master, null, false),
-                    [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]
-                ),
+                new MastersStatus(View, [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]),
                 [
                     new NodeStatus(
                         Name,

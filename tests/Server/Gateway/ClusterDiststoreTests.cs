@@ -42,14 +42,14 @@ public sealed class ClusterDiststoreTests
         nodes["b"].Answer = static (method, args) =>
             method switch
             {
-                "TryGetManyAsync" => new ReadResult?[] { Found("key") },
+                "FindManyLocallyAsync" => new ReadResult?[] { Found("key") },
                 "GetAsync" => Found((string)args[0]!),
-                "ListAsync" => new ListResult(true, [], null, default, "b"),
+                "ListAsync" => new Reply<ListResult>(new([], null, default), Node: "b"),
                 _ => null,
             };
         Task<ReadResult> read = nodes.Store.GetAsync("key").AsTask();
         Task<ReadResult> strong = nodes.Store.GetAsync("key", new ReadOptions { IsStrong = true }).AsTask();
-        Task<ListResult> list = nodes.Store.ListAsync(new ListQuery("", null, 1)).AsTask();
+        Task<Reply<ListResult>> list = nodes.Store.ListAsync(new ListQuery("", null, 1)).AsTask();
         Assert.False(read.IsCompleted || strong.IsCompleted || list.IsCompleted);
 
         nodes.Report("b");
@@ -68,8 +68,8 @@ public sealed class ClusterDiststoreTests
         nodes["b"].Answer = static (method, args) =>
             method switch
             {
-                "GetManyAsync" => ((MultiGetRequest)args[0]!).Keys.Select(Found).ToArray(),
-                "GetSnapshotAsync" => new SnapshotReply(SnapshotStatus.Read, [Found("x").Entry], "b"),
+                "ReadFirstAsync" => ((MultiGetRequest)args[0]!).Keys.Select(Found).ToArray(),
+                "ReadSnapshotAsync" => new Reply<Entry?[]>([Found("x").Entry], Node: "b"),
                 _ => null,
             };
         Task<MultiGetResult> bounded = nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "y"])).AsTask();
@@ -84,9 +84,9 @@ public sealed class ClusterDiststoreTests
         );
 
         nodes["b"].Answer = static (method, _) =>
-            method == "GetManyAsync"
+            method == "ReadFirstAsync"
                 ? new ReadResult[] { new(ReadOutcome.Unavailable, null, "c", "why") }
-                : new SnapshotReply(SnapshotStatus.Unknown, [], "c");
+                : new Reply<Entry?[]>(null, Refusal.Unavailable("why"), "c");
         MultiGetResult unknown = await nodes.Store.ReadManyAsync(new MultiGetRequest(["x"]));
         Assert.Equal((ReadOutcome.Unavailable, "keys[0]: why"), (unknown.Read.Outcome, unknown.Read.Detail));
         Assert.Equal(
@@ -107,10 +107,10 @@ public sealed class ClusterDiststoreTests
     )
     {
         var nodes = new FakeNodes("a", "b");
-        PrimaryRequest? repeated = null;
+        WriteRequest? repeated = null;
         nodes["b"].Answer = (_, arguments) =>
         {
-            repeated = (PrimaryRequest)arguments[0]!;
+            repeated = (WriteRequest)arguments[0]!;
             return new WriteResult(second, default, "b");
         };
         var token = new IdempotencyToken("record", [], Position: new CommittedPosition(Guid.Empty, 1));
@@ -160,7 +160,7 @@ public sealed class ClusterDiststoreTests
             var nodes = new FakeNodes("a", "b");
             nodes["a"].Answer = (_, _) => failure;
             nodes["b"].Answer = static (method, _) =>
-                method == "GetKeysAsync" ? new KeysResult(KeysOutcome.Page, ["key"], null, "b") : Found("key");
+                method == "GetKeysAsync" ? new Reply<KeysResult>(new(["key"], null), Node: "b") : Found("key");
             for (int i = 0; i < 4; i++)
             {
                 Assert.Equal("b", (await nodes.Operators.GetLocalAsync(null, "key")).Node);
@@ -195,21 +195,21 @@ public sealed class ClusterDiststoreTests
             WriteOutcome.UnknownNode,
             (await nodes.Operators.PutLocalAsync("nobody", "key", [1], null)).Outcome
         );
-        Assert.Equal(KeysOutcome.UnknownNode, (await nodes.Operators.GetKeysAsync("nobody", null)).Outcome);
+        Assert.Equal(RefusalCode.UnknownNode, (await nodes.Operators.GetKeysAsync("nobody", null)).Refusal?.Code);
         Assert.Equal(WriteOutcome.UnknownNode, (await nodes.Operators.DeleteLocalAsync("nobody", "key")).Outcome);
-        Assert.Equal(RoleOutcome.UnknownNode, (await nodes.Operators.StepDownAsync("nobody")).Outcome);
+        Assert.Equal(RefusalCode.UnknownNode, (await nodes.Operators.StepDownAsync("nobody")).Refusal?.Code);
 
         nodes["a"].Answer = static (_, _) => new TimeoutException("slow");
         Assert.Equal(ReadOutcome.Unavailable, (await nodes.Operators.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unknown, (await nodes.Operators.PutLocalAsync("a", "key", [1], null)).Outcome);
-        Assert.Equal(KeysOutcome.Unavailable, (await nodes.Operators.GetKeysAsync("a", null)).Outcome);
-        Assert.Equal(RoleOutcome.Unavailable, (await nodes.Operators.StepDownAsync("a")).Outcome);
+        Assert.Equal(RefusalCode.Unavailable, (await nodes.Operators.GetKeysAsync("a", null)).Refusal?.Code);
+        Assert.NotNull((await nodes.Operators.StepDownAsync("a")).Doubt);
 
         // Without a list of members the gateway cannot know whether the node exists.
         OperatorCalls early = new FakeNodes().Operators;
         Assert.Equal(ReadOutcome.Unavailable, (await early.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await early.PutLocalAsync("a", "key", [1], null)).Outcome);
-        Assert.Equal(KeysOutcome.Unavailable, (await early.GetKeysAsync("a", null)).Outcome);
+        Assert.Equal(RefusalCode.Unavailable, (await early.GetKeysAsync("a", null)).Refusal?.Code);
     }
 
     [Fact]
@@ -281,8 +281,8 @@ public sealed class ClusterDiststoreTests
         nodes.Drop("a");
         Assert.Equal(ReadOutcome.Unavailable, (await nodes.Operators.GetLocalAsync("a", "key")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await nodes.Operators.PutLocalAsync("a", "key", [1], null)).Outcome);
-        Assert.Equal(KeysOutcome.Unavailable, (await nodes.Operators.GetKeysAsync("a", null)).Outcome);
-        Assert.Equal(RoleOutcome.Unavailable, (await nodes.Operators.StepDownAsync("a")).Outcome);
+        Assert.Equal(RefusalCode.Unavailable, (await nodes.Operators.GetKeysAsync("a", null)).Refusal?.Code);
+        Assert.NotNull((await nodes.Operators.StepDownAsync("a")).Doubt);
         Assert.Empty(nodes.Calls);
     }
 

@@ -49,7 +49,7 @@ public sealed class OpenGatewayCheckTests
         [
             (await store.GetAsync("key", cached)).Detail,
             (await nodes.Operators.GetLocalAsync("b", "key")).Detail,
-            (await nodes.Operators.GetKeysAsync("b", after: null)).Detail,
+            (await nodes.Operators.GetKeysAsync("b", after: null)).Refusal?.Text,
             (await store.WriteAsync(new Write("key", [1]))).Detail,
         ];
         Assert.All(reasons, static reason => Assert.Contains("Security:TokensFile", reason, StringComparison.Ordinal));

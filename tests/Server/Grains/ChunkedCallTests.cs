@@ -33,7 +33,7 @@ public sealed class ChunkedCallTests : IDisposable
             async chunk =>
             {
                 exchanges++;
-                Chunk answer = await ExchangeAsync(chunk, Task.FromResult<object?>);
+                Chunk answer = await ExchangeAsync(chunk, Task.FromResult<object>);
                 Assert.InRange(Math.Max(chunk.Bytes.Length, answer.Bytes.Length), 1, ChunkedCalls.ChunkBytes);
                 return answer;
             },
@@ -47,7 +47,7 @@ public sealed class ChunkedCallTests : IDisposable
     [Fact]
     public async Task A_slow_call_is_polled_for_longer_than_an_idle_one_is_kept()
     {
-        var result = new TaskCompletionSource<object?>();
+        var result = new TaskCompletionSource<object>();
         int polls = 0;
 
         string? reply = await ChunkedCalls.CallAsync<string?>(
@@ -57,7 +57,7 @@ public sealed class ChunkedCallTests : IDisposable
                 polls++;
                 if (polls == 60)
                 {
-                    result.SetResult(null);
+                    result.SetResult("done");
                 }
 
                 Task<Chunk> exchange = await _grain.StartNew(() => _calls.ExchangeAsync(chunk, _ => result.Task));
@@ -67,7 +67,7 @@ public sealed class ChunkedCallTests : IDisposable
             "request"
         );
 
-        Assert.Null(reply);
+        Assert.Equal("done", reply);
         Assert.InRange(polls, 60, int.MaxValue);
     }
 
@@ -103,9 +103,9 @@ public sealed class ChunkedCallTests : IDisposable
         await BeginAsync();
 
         Task BeginAsync() =>
-            ExchangeAsync(new Chunk(Guid.NewGuid(), Bytes: [], IsFirst: true), Task.FromResult<object?>);
+            ExchangeAsync(new Chunk(Guid.NewGuid(), Bytes: [], IsFirst: true), Task.FromResult<object>);
     }
 
-    private Task<Chunk> ExchangeAsync(Chunk chunk, Func<object, Task<object?>> handle) =>
+    private Task<Chunk> ExchangeAsync(Chunk chunk, Func<object, Task<object>> handle) =>
         _grain.StartNew(() => _calls.ExchangeAsync(chunk, handle)).Unwrap();
 }

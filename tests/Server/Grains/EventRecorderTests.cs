@@ -4,7 +4,9 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Registry;
 using Diststore.Grains.Events;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Server.Tests.Grains;
 
@@ -93,16 +95,8 @@ public sealed class EventRecorderTests
             "the primary is lost"
         );
         registry.NewView(Both with { OtherInSync = false }, Both with { Epoch = 8 }, "the learner is in sync");
-        registry.NewView(
-            Both,
-            Both with
-            {
-                Epoch = 9,
-                Other = null,
-                OtherInSync = false,
-            },
-            EventRecorder.DroppedByPrimary
-        );
+        MasterView alone = Both with { Epoch = 9, Other = null, OtherInSync = false };
+        new MasterRegistryLog(NullLogger.Instance, registry).NewView(Both, new ViewChange(alone, "", HasEvent: false));
         Assert.Equal(before, _log.Latest(int.MaxValue).Length);
     }
 

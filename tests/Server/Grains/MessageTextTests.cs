@@ -49,22 +49,18 @@ public sealed class MessageTextTests : IDisposable
             new Write(text, [1, 2], text, TimeSpan.FromSeconds(3), new Condition(new VersionMatch(true, []), null)),
             new ListQuery(text, text, 5, IsStrong: true),
             new ListedKey(text, new LogPosition(1, 2), 3, text, DateTimeOffset.UnixEpoch, [1]),
-            new ListResult(
-                true,
-                [new ListedKey(text, new LogPosition(1, 2), 3, null)],
-                text,
-                new LogPosition(1, 2),
-                "node",
-                "why",
-                IsBusy: true
+            new Reply<ListResult>(
+                new([new ListedKey(text, new LogPosition(1, 2), 3, null)], text, new LogPosition(1, 2)),
+                Refusal.Busy("why"),
+                "node"
             ),
-            new KeysResult(KeysOutcome.Page, [text, "k", text], text, "node"),
-            new RoleResult(RoleOutcome.Refused, "node", text),
-            new OperatorReply(RoleOutcome.Refused, text, View),
+            new Reply<KeysResult>(new([text, "k", text], text), Node: "node"),
+            new RoleResult(new Refusal(RefusalCode.NotAllowed, text), Node: "node"),
+            new RoleResult(Doubt: text, View: View),
             new SyncPageRequest(View, Id, text, 7),
             new FetchRequest(text, TimeSpan.FromSeconds(1), IsStrong: true, MinSequence: 5, IncludesLocalHolders: true),
             new ChangedKey(text, new LogPosition(1, 2)),
-            new WriteRequest(4, Transaction.Of(new Write(text, null))),
+            new ForwardedWrite(4, Transaction.Of(new Write(text, null))),
             new Transaction(
                 [new Write(text, null, Kind: WriteKind.Add, Increment: 3)],
                 [new KeyCondition(text, Condition.Absent)],

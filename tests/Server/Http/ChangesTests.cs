@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
@@ -221,7 +222,7 @@ public sealed class ChangesTests : IAsyncLifetime
     [Fact]
     public async Task A_lost_position_returns_410_or_ends_a_running_stream()
     {
-        var gone = new ChangesResult(ChangesOutcome.Gone, [], "n1");
+        var gone = new Reply<ChangesResult>(null, new Refusal(RefusalCode.Gone, "refused"), "n1");
         _server.Store.Changes = _ => gone;
         Answer before = await _server.SendAsync("GET", "/v1/changes?since=1-1");
         Assert.Equal(410, before.Status);
@@ -243,7 +244,11 @@ public sealed class ChangesTests : IAsyncLifetime
     [Fact]
     public async Task Without_a_primary_new_streams_return_503_and_running_ones_wait()
     {
-        var unavailable = new ChangesResult(ChangesOutcome.Unavailable, [], "n1", "no primary answers");
+        var unavailable = new Reply<ChangesResult>(
+            null,
+            new Refusal(RefusalCode.Unavailable, "no primary answers"),
+            "n1"
+        );
         _server.Store.Changes = _ => unavailable;
         Answer before = await _server.SendAsync("GET", "/v1/changes");
         Assert.Equal(503, before.Status);
@@ -266,7 +271,7 @@ public sealed class ChangesTests : IAsyncLifetime
         _server.Store.ListedUpTo = new LogPosition(2, 2);
         _server.Store.Changes = query =>
             query.Since == LogPosition.Zero
-                ? new ChangesResult(ChangesOutcome.Page, [_server.Store.Replicated["a"]], "n1")
+                ? new Reply<ChangesResult>(new([_server.Store.Replicated["a"]]), Node: "n1")
                 : unavailable;
         await Assert.ThrowsAnyAsync<Exception>(async () => await LinesAsync("/v1/changes?live=false"));
     }
@@ -278,9 +283,9 @@ public sealed class ChangesTests : IAsyncLifetime
         _server.Store.Changes = query =>
             query.Since.Position.Sequence switch
             {
-                0 => new ChangesResult(ChangesOutcome.Page, [At(1), At(3), At(3), At(2)], "n1"),
-                3 => new ChangesResult(ChangesOutcome.Page, [At(2), At(3), At(4)], "n1"),
-                _ => new ChangesResult(ChangesOutcome.Page, [], "n1"),
+                0 => new Reply<ChangesResult>(new([At(1), At(3), At(3), At(2)]), Node: "n1"),
+                3 => new Reply<ChangesResult>(new([At(2), At(3), At(4)]), Node: "n1"),
+                _ => new Reply<ChangesResult>(new([]), Node: "n1"),
             };
         _server.Store.ListedUpTo = new LogPosition(1, 4);
         Assert.Equal(
@@ -313,10 +318,9 @@ public sealed class ChangesTests : IAsyncLifetime
         server.Store.Changes = query =>
         {
             Interlocked.Increment(ref asked);
-            return new ChangesResult(
-                ChangesOutcome.Page,
-                [new Entry("k", value, null, new LogPosition(1, query.Since.Position.Sequence + 1))],
-                "n1"
+            return new Reply<ChangesResult>(
+                new([new Entry("k", value, null, new LogPosition(1, query.Since.Position.Sequence + 1))]),
+                Node: "n1"
             );
         };
         using var client = new TcpClient { ReceiveBufferSize = 4096 };
@@ -360,13 +364,9 @@ public sealed class ChangesTests : IAsyncLifetime
                     .Store.Replicated.Values.Where(entry => entry.Version > query.Since.Position)
                     .OrderBy(static entry => entry.Version),
             ];
-            return new ChangesResult(
-                ChangesOutcome.Page,
-                after,
-                FakeStore.Name,
-                Through: through,
-                SnapshotThrough: passUpto,
-                ReadAt: readAt
+            return new Reply<ChangesResult>(
+                new(after, Through: through, SnapshotThrough: passUpto, ReadAt: readAt),
+                Node: FakeStore.Name
             );
         };
         return asked;

@@ -74,7 +74,7 @@ public sealed class EventRoutesTests : IAsyncLifetime
         await SendAsync("POST", "/v1/cluster/step-down");
         await SendAsync("POST", "/v1/cluster/maintenance?node=n1&for=60");
         await SendAsync("POST", "/v1/cluster/force-election?node=n1");
-        _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Refused, "n1");
+        _server.Store.RoleAnswer = new RoleResult(new Refusal(RefusalCode.NotAllowed, "refused"), Node: "n1");
         await SendAsync("POST", "/v1/cluster/step-down");
         Assert.Equal(
             [

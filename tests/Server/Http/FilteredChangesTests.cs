@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.Json;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Changes;
@@ -131,12 +132,9 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         {
             var through = new LogPosition(1, Math.Min(query.Since.Position.Sequence + 1, Pages));
             Interlocked.Increment(ref asked);
-            return new ChangesResult(
-                ChangesOutcome.Page,
-                [],
-                FakeStore.Name,
-                Through: through,
-                ReadAt: new LogPosition(1, Pages)
+            return new Reply<ChangesResult>(
+                new([], Through: through, ReadAt: new LogPosition(1, Pages)),
+                Node: FakeStore.Name
             );
         };
 
@@ -151,12 +149,13 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         _server.Store.Changes = query =>
             query.Since.Position.Sequence >= Pages
                 ? null
-                : new ChangesResult(
-                    ChangesOutcome.Page,
-                    [],
-                    FakeStore.Name,
-                    Through: new LogPosition(1, query.Since.Position.Sequence + 1),
-                    ReadAt: new LogPosition(1, Pages)
+                : new Reply<ChangesResult>(
+                    new(
+                        [],
+                        Through: new LogPosition(1, query.Since.Position.Sequence + 1),
+                        ReadAt: new LogPosition(1, Pages)
+                    ),
+                    Node: FakeStore.Name
                 );
         using HttpResponseMessage answer = await OpenAsync("/v1/changes?prefix=a");
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
@@ -174,14 +173,15 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     {
         _server.Store.Changes = query =>
             query.Since.Position.Sequence >= 2
-                ? new ChangesResult(ChangesOutcome.Page, [], FakeStore.Name)
-                : new ChangesResult(
-                    ChangesOutcome.Page,
-                    [],
-                    FakeStore.Name,
-                    Through: new LogPosition(1, 2),
-                    SnapshotThrough: new LogPosition(2, 9),
-                    ReadAt: new LogPosition(2, 9)
+                ? new Reply<ChangesResult>(new([]), Node: FakeStore.Name)
+                : new Reply<ChangesResult>(
+                    new(
+                        [],
+                        Through: new LogPosition(1, 2),
+                        SnapshotThrough: new LogPosition(2, 9),
+                        ReadAt: new LogPosition(2, 9)
+                    ),
+                    Node: FakeStore.Name
                 );
         using HttpResponseMessage answer = await OpenAsync("/v1/changes?prefix=a");
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());

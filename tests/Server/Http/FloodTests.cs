@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Tests.Common;
@@ -74,7 +75,7 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
         _server.Store.Changes = static query =>
         {
             var next = new LogPosition(1, query.Since.Position.Sequence + 1);
-            return new ChangesResult(ChangesOutcome.Page, [new Entry("k", new byte[ValueBytes / 2], null, next)], "n1");
+            return new Reply<ChangesResult>(new([new Entry("k", new byte[ValueBytes / 2], null, next)]), Node: "n1");
         };
         for (int i = 1; i <= 1000; i++)
         {

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
@@ -154,7 +155,7 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task Pipelined_requests_are_not_buffered_without_limit()
     {
         // The first request never ends, so the server soon stops reading further ones.
-        _server.Store.Changes = static _ => new ChangesResult(ChangesOutcome.Page, [], FakeStore.Name);
+        _server.Store.Changes = static _ => new Reply<ChangesResult>(new([]), Node: FakeStore.Name);
         NetworkStream stream = await SendAsync("GET /v1/changes HTTP/1.1\r\nHost: x\r\n\r\n");
         byte[] noise = new byte[64 * 1024];
         long sent = 0;

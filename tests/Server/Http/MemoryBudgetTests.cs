@@ -1,4 +1,5 @@
 using System.Buffers;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Changes;
 using Diststore.Server.Http.Responses;
@@ -44,7 +45,7 @@ public sealed class MemoryBudgetTests
     {
         var text = new ChunkedBuffer();
         text.Write(new byte[Quarter / 3 * 4]); // in base64
-        var page = new FeedPage(new ChangesResult(ChangesOutcome.Page, [], "n1"), text, default, IsEmpty: false);
+        var page = new FeedPage(Refusal: null, "n1", text, default, IsEmpty: false);
 
         Assert.True(page.BytesToReserve(budget: 256 * Quarter) > 1.5 * text.Length);
         Assert.True(_budget.Occupy(1).TryReserve(page.BytesToReserve(_budget.MaxBytes), ReservationMode.CanPause));

@@ -38,10 +38,10 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
             asked.Enqueue((node, after));
             return after switch
             {
-                null => new KeysResult(KeysOutcome.Page, ["a", "b"], "b", "n7"),
-                "b" => new KeysResult(KeysOutcome.Page, [], "deleted", "n7"), // contained only deleted keys
-                "deleted" => new KeysResult(KeysOutcome.Page, ["e"], "f", "n7"),
-                _ => new KeysResult(KeysOutcome.Page, ["g"], null, "n7"),
+                null => new Reply<KeysResult>(new(["a", "b"], "b"), Node: "n7"),
+                "b" => new Reply<KeysResult>(new([], "deleted"), Node: "n7"), // contained only deleted keys
+                "deleted" => new Reply<KeysResult>(new(["e"], "f"), Node: "n7"),
+                _ => new Reply<KeysResult>(new(["g"], null), Node: "n7"),
             };
         };
         using HttpResponseMessage answer = await _server.Client.GetAsync("/list").WaitAsync(Deadline);
@@ -86,12 +86,12 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
             asked.Enqueue(after);
             if (after == start)
             {
-                return new KeysResult(KeysOutcome.Page, ["b", prefix, prefix + "1"], prefix + "1", "n1");
+                return new Reply<KeysResult>(new(["b", prefix, prefix + "1"], prefix + "1"), Node: "n1");
             }
 
             return after == prefix + "1"
-                ? new KeysResult(KeysOutcome.Page, [prefix + "2", "c"], "c", "n1")
-                : new KeysResult(KeysOutcome.Page, ["d"], null, "n1");
+                ? new Reply<KeysResult>(new([prefix + "2", "c"], "c"), Node: "n1")
+                : new Reply<KeysResult>(new(["d"], null), Node: "n1");
         };
         using var request = new HttpRequestMessage(HttpMethod.Get, "/list")
         {
@@ -104,12 +104,12 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData(KeysOutcome.UnknownNode, 404)]
-    [InlineData(KeysOutcome.Unavailable, 503)]
-    [InlineData(KeysOutcome.Busy, 503)]
-    public async Task Errors_before_the_first_page_have_a_status(KeysOutcome outcome, int status)
+    [InlineData(RefusalCode.UnknownNode, 404)]
+    [InlineData(RefusalCode.Unavailable, 503)]
+    [InlineData(RefusalCode.Busy, 503)]
+    public async Task Errors_before_the_first_page_have_a_status(RefusalCode outcome, int status)
     {
-        _server.Store.Keys = (_, _) => new KeysResult(outcome, [], null, "");
+        _server.Store.Keys = (_, _) => new Refusal(outcome, "refused");
         foreach (string method in new[] { "GET", "HEAD" })
         {
             Answer answer = await _server.SendAsync(method, "/list?node=n1");
@@ -123,8 +123,8 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
     {
         _server.Store.Keys = (_, after) =>
             after is null
-                ? new KeysResult(KeysOutcome.Page, [new string('k', 1000)], "k", "n1")
-                : new KeysResult(KeysOutcome.Unavailable, [], null, "");
+                ? new Reply<KeysResult>(new([new string('k', 1000)], "k"), Node: "n1")
+                : new Reply<KeysResult>(null, new Refusal(RefusalCode.Unavailable, "refused"));
         await Assert.ThrowsAsync<HttpRequestException>(() =>
             _server.Client.GetStringAsync("/list").WaitAsync(Deadline)
         );
@@ -141,13 +141,13 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
         {
             if (after is null)
             {
-                return new KeysResult(KeysOutcome.Page, ["a"], "a", "n1");
+                return new Reply<KeysResult>(new(["a"], "a"), Node: "n1");
             }
 
             asked++;
             return asked < 4
-                ? new KeysResult(KeysOutcome.Busy, [], null, "n1")
-                : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
+                ? new Reply<KeysResult>(null, new Refusal(RefusalCode.Busy, "refused"), "n1")
+                : new Reply<KeysResult>(new(["b"], null), Node: "n1");
         };
         Assert.Equal("a\nb\n", await _server.Client.GetStringAsync("/list").WaitAsync(Deadline));
         Assert.Equal(4, asked);
@@ -161,7 +161,7 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
         _server.Store.Keys = (_, _) =>
         {
             Interlocked.Increment(ref asked);
-            return new KeysResult(KeysOutcome.Page, page, page[^1], "n1");
+            return new Reply<KeysResult>(new(page, page[^1]), Node: "n1");
         };
         using TcpClient first = await OpenAsync();
         using TcpClient second = await OpenAsync();
@@ -182,8 +182,8 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
         {
             held.Enqueue(memory.ReservedBytes);
             return after is null
-                ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1")
-                : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
+                ? new Reply<KeysResult>(new(["a"], "a"), Node: "n1")
+                : new Reply<KeysResult>(new(["b"], null), Node: "n1");
         };
         ClientAccount others = memory.Occupy(memory.MaxBytes);
         Assert.Equal(503, (await _server.SendAsync("GET", "/list")).Status);
@@ -202,7 +202,7 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
         var memory = server.Services.GetRequiredService<MemoryBudget>();
         var connections = server.Services.GetRequiredService<ConnectionLimit>();
         string[] page = [.. Enumerable.Range(0, 1000).Select(static i => $"{i:D1000}")];
-        server.Store.Keys = (_, _) => new KeysResult(KeysOutcome.Page, page, page[^1], "n1");
+        server.Store.Keys = (_, _) => new Reply<KeysResult>(new(page, page[^1]), Node: "n1");
         using TcpClient client = await OpenAsync(server.Port);
 
         // The client reads nothing, so the listing stalls when the system's buffers are full.

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using CsCheck;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Requests;
 using Diststore.Tests.Common;
@@ -352,7 +353,9 @@ public sealed class NoiseTests(ITestOutputHelper output)
         );
         // Streams end as soon as they have sent what there is.
         server.Store.Changes = static query =>
-            query.Wait > TimeSpan.Zero ? new ChangesResult(ChangesOutcome.Gone, [], FakeStore.Name) : null;
+            query.Wait > TimeSpan.Zero
+                ? new Reply<ChangesResult>(null, new Refusal(RefusalCode.Gone, "refused"), FakeStore.Name)
+                : null;
         return server;
     }
 

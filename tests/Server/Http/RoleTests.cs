@@ -31,12 +31,14 @@ public sealed class RoleTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData(RoleOutcome.Refused, HttpStatusCode.Conflict)]
-    [InlineData(RoleOutcome.UnknownNode, HttpStatusCode.NotFound)]
-    [InlineData(RoleOutcome.Unavailable, HttpStatusCode.ServiceUnavailable)]
-    public async Task A_rejected_change_returns_the_reason(RoleOutcome outcome, HttpStatusCode status)
+    [InlineData(RefusalCode.NotAllowed, HttpStatusCode.Conflict)]
+    [InlineData(RefusalCode.UnknownNode, HttpStatusCode.NotFound)]
+    [InlineData(null, HttpStatusCode.ServiceUnavailable)]
+    public async Task A_rejected_change_returns_the_reason(RefusalCode? code, HttpStatusCode status)
     {
-        _server.Store.RoleAnswer = new RoleResult(outcome, "n1", "not now");
+        _server.Store.RoleAnswer = code is { } refused
+            ? RoleResult.Refused(refused, "not now")
+            : new RoleResult(Doubt: "not now");
         foreach (
             string target in new[]
             {
@@ -49,7 +51,7 @@ public sealed class RoleTests : IAsyncLifetime
             HttpResponseMessage answer = await _server.Client.PostAsync(new Uri(target, UriKind.Relative), null);
             Assert.Equal(status, answer.StatusCode);
             Assert.Equal("application/problem+json", answer.Content.Headers.ContentType?.MediaType);
-            string expected = outcome == RoleOutcome.UnknownNode ? "n2" : "not now";
+            string expected = code == RefusalCode.UnknownNode ? "n2" : "not now";
             Assert.Contains(expected, await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         }
     }

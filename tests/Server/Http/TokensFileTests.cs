@@ -171,11 +171,9 @@ public sealed class TokensFileTests : IDisposable
         _folder.Replace(Line("ann", "admin", "one"));
         await using TestServer server = await StartAsync();
         server.Store.Keys = static (_, _) =>
-            new KeysResult(
-                KeysOutcome.Page,
-                [.. Enumerable.Repeat(new string('k', 1000), 1000)],
-                "next",
-                FakeStore.Name
+            new Reply<KeysResult>(
+                new([.. Enumerable.Repeat(new string('k', 1000), 1000)], "next"),
+                Node: FakeStore.Name
             );
         // More than can be read before the deadline.
         server.Store.BackupParts = new Queue<byte[]>(Enumerable.Repeat(new byte[1 << 20], 100_000));

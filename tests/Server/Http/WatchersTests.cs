@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Changes;
@@ -71,7 +72,7 @@ public sealed class WatchersTests
         server.Store.Changes = query =>
             query.Since.Position.Sequence >= Changes
                 ? null
-                : new ChangesResult(ChangesOutcome.Page, [At(query.Since.Position.Sequence + 1)], "n1");
+                : new Reply<ChangesResult>(new([At(query.Since.Position.Sequence + 1)]), Node: "n1");
         TcpClient[] slow = await Task.WhenAll(Enumerable.Range(1, Slow).Select(since => OpenAsync(server.Port, since)));
 
         // The slow watchers use all memory, each with a different page.
@@ -115,7 +116,7 @@ public sealed class WatchersTests
             {
                 early.SetResult();
                 _ = answer.Task.WaitAsync(Deadline).Result;
-                return new ChangesResult(ChangesOutcome.Page, [], "n1");
+                return new Reply<ChangesResult>(new([]), Node: "n1");
             }
 
             return null;
@@ -139,8 +140,8 @@ public sealed class WatchersTests
         int asked = 0;
         server.Store.Changes = _ =>
             ++asked < Reads
-                ? new ChangesResult(ChangesOutcome.Page, [], "n1")
-                : new ChangesResult(ChangesOutcome.Gone, [], "n1");
+                ? new Reply<ChangesResult>(new([]), Node: "n1")
+                : new Reply<ChangesResult>(null, new Refusal(RefusalCode.Gone, "refused"), "n1");
         long began = TimeProvider.System.GetTimestamp();
         using HttpResponseMessage answer = await server
             .Client.GetAsync(new Uri("/v1/changes", UriKind.Relative))
@@ -162,7 +163,7 @@ public sealed class WatchersTests
         await using TestServer server = await TestServer.StartAsync();
         int asked = 0;
         server.Store.Changes = _ =>
-            ++asked < 3 ? new ChangesResult(ChangesOutcome.Page, [], "n1") : throw new TimeoutException("of the store");
+            ++asked < 3 ? new Reply<ChangesResult>(new([]), Node: "n1") : throw new TimeoutException("of the store");
         await Assert.ThrowsAnyAsync<HttpRequestException>(() =>
             server.Client.GetStringAsync(new Uri("/v1/changes", UriKind.Relative)).WaitAsync(Deadline)
         );

@@ -297,7 +297,8 @@ public sealed class BatchTests
     private NodeContext NewContext() =>
         new()
         {
-            Settings = new NodeSettings { Name = "test", Commands = _evaluator },
+            Settings = new NodeSettings { Name = "test" },
+            Services = new NodeServices { Commands = _evaluator },
             Time = _time,
             Log = NullLogger.Instance,
             Store = null!,
@@ -310,7 +311,7 @@ public sealed class BatchTests
             Fail = null!,
         };
 
-    private WaitingWrite[] Evaluate(params PrimaryRequest[] requests)
+    private WaitingWrite[] Evaluate(params WriteRequest[] requests)
     {
         WaitingWrite[] writes = Array.ConvertAll(requests, static request => new WaitingWrite(request));
         Dictionary<string, KeyState> states = writes

@@ -296,10 +296,10 @@ public sealed class ComparisonTests
 
         public async Task ObserveAsync(TestServer server)
         {
-            ListResult list = await server.Node.ListAsync(
+            Reply<ListResult> list = await server.Node.ListAsync(
                 new ListQuery("", After: null, ListQuery.MaxLimit, IsStrong: true)
             );
-            ILookup<bool, string> byPaged = list.Keys.ToLookup(
+            ILookup<bool, string> byPaged = list.Value!.Keys.ToLookup(
                 static key => key.Format.Tree is not null,
                 static key => key.Key
             );

@@ -124,6 +124,6 @@ public sealed class EvictableDatabaseTests
     private static async Task<KeyTotals> TotalsAfterEvictionAsync(TestServer server, Wire client)
     {
         Assert.Equal(":0", await client.AskAsync("DEL absent"));
-        return (await server.Node.ListAsync(ListQuery.OfTotals)).Totals!;
+        return (await server.Node.ListAsync(ListQuery.OfTotals)).Value!.Totals!;
     }
 }

@@ -25,16 +25,16 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 
-    public ValueTask<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken cancellationToken = default) =>
+    public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();
 
-    public ValueTask<QueryResult> QueryAsync(CommandRequest request) => throw new NotSupportedException();
+    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) => throw new NotSupportedException();
 
     /// <summary>Opens a broker session, whose next poll never ends.</summary>
-    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request) =>
+    public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         request.IsUrgent
-            ? new(new MessageReply(MessageOutcome.Done, Messages: []))
-            : new(new TaskCompletionSource<MessageReply>().Task);
+            ? new(new MessageReply(Messages: []))
+            : new(new TaskCompletionSource<Reply<MessageReply>>().Task);
 
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
@@ -46,7 +46,7 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
+    public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();
 
     public ValueTask<PrefixDeleteResult> DeleteAsync(
@@ -54,7 +54,7 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 
-    public ValueTask<ChangesResult> ReadChangesAsync(
+    public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();

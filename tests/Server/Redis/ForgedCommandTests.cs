@@ -116,7 +116,7 @@ public sealed class ForgedCommandTests
             node
         )
         {
-            OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<PrimaryRequest>(request)))),
+            OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<WriteRequest>(request)))),
             OnQuery = async request => Carry(await node.QueryAsync(_requests.CheckQuery(Carry(request)))),
         });
         using Wire client = await server.ConnectAsync();

@@ -258,8 +258,8 @@ public sealed class KeyEventTests
                     Volatile.Write(ref wantsEvents, request.WantsEvents);
                 }
 
-                MessageReply reply = await node.CallBrokerAsync(request);
-                Array.ForEach(reply.Messages ?? [], arrived.Enqueue);
+                Reply<MessageReply> reply = await node.CallBrokerAsync(request);
+                Array.ForEach(reply.Value!.Messages ?? [], arrived.Enqueue);
                 return reply;
             },
         });

@@ -233,7 +233,7 @@ public sealed class LargeCommandTests
             for (int second = 0; second < seconds; second++)
             {
                 time.AdvanceSeconds(1);
-                await server.Node.PingAsync(write: false);
+                await server.Node.Api.Peer.PingAsync(write: false);
             }
         }
     }
@@ -268,7 +268,7 @@ public sealed class LargeCommandTests
                 }
 
                 await node.WriteAsync(new Write("done", [1]));
-                return new WriteResult(WriteOutcome.Busy, Version: default, Node: "", RefusalText.LargeWriteRuns);
+                return new WriteResult(WriteOutcome.Busy, Version: default, Node: "", IsBehindLargeWrite: true);
             },
         });
         using Wire client = await server.ConnectAsync();
@@ -376,8 +376,8 @@ public sealed class LargeCommandTests
                 usual with
                 {
                     LargeLimits = CommandLimits.Large(maxTime ?? Eventually.Timeout, maxBytes),
-                    Commands = _gate,
                 },
+            services: usual => usual with { Commands = _gate },
             nodeTime: nodeTime,
             store: store,
             portTime: portTime

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
@@ -171,7 +172,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_gap_disconnects_the_subscribers_and_the_next_one_begins_anew()
     {
-        var gap = new TaskCompletionSource<MessageReply>();
+        var gap = new TaskCompletionSource<Reply<MessageReply>>();
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
@@ -182,7 +183,7 @@ public sealed class MessageTests
         using Wire publisher = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
 
-        gap.SetResult(new MessageReply(MessageOutcome.Gap));
+        gap.SetResult(new Refusal(RefusalCode.Gone, "gap"));
 
         Assert.Null(await subscriber.ReadAsync());
         Assert.Equal("[subscribe a :1]", await next.AskAsync("SUBSCRIBE a"));
@@ -234,7 +235,7 @@ public sealed class MessageTests
             nodeTime: new TestTime { HasSystemTimers = true },
             store: static node => new SlowStore(node)
             {
-                OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Done)),
+                OnExchange = static _ => Task.FromResult<Reply<MessageReply>>(new MessageReply()),
             }
         );
         using Wire publisher = await server.ConnectAsync();
@@ -265,7 +266,7 @@ public sealed class MessageTests
         MessageReply opened = null!;
         foreach (MessageRequest poll in polls)
         {
-            opened = await server.Node.CallBrokerAsync(poll);
+            opened = (await server.Node.CallBrokerAsync(poll)).Value!;
         }
 
         foreach (MessageRequest poll in polls[..^1])
@@ -276,7 +277,7 @@ public sealed class MessageTests
         using Wire publisher = await server.ConnectAsync();
         Assert.Equal(":0", await publisher.AskAsync("PUBLISH a 1"));
         MessageRequest last = polls[^1] with { Timeline = opened.Timeline, Position = opened.Position };
-        Assert.Single((await server.Node.CallBrokerAsync(last)).Messages!);
+        Assert.Single((await server.Node.CallBrokerAsync(last)).Value!.Messages!);
     }
 
     [Fact]

@@ -25,12 +25,8 @@ public sealed class QueryTests : IAsyncLifetime
     {
         int threads = 0;
         _server = await TestServer.StartAsync(
-            settings: usual =>
-                usual with
-                {
-                    NewQueryThread = () => _levels[threads++ % _levels.Length],
-                    ReplyTimeout = Eventually.Timeout,
-                },
+            settings: usual => usual with { ReplyTimeout = Eventually.Timeout },
+            services: usual => usual with { NewQueryThread = () => _levels[threads++ % _levels.Length] },
             store: node => new SlowStore(node)
             {
                 BeforeRead = () => _calls.Enqueue("read"),
@@ -44,8 +40,8 @@ public sealed class QueryTests : IAsyncLifetime
                     _calls.Enqueue("query");
                     Interlocked.Add(ref _slowRequests, request.ExpectedCost > TimeSpan.Zero ? 1 : 0);
                     _pipelineCounts.Enqueue(request.Pipelines.Length);
-                    QueryResult result = await node.QueryAsync(request);
-                    Interlocked.Add(ref _tooCostly, result.Pipelines?.Count(static each => each.Results is []) ?? 0);
+                    Reply<PipelineResult[]> result = await node.QueryAsync(request);
+                    Interlocked.Add(ref _tooCostly, result.Value?.Count(static each => each.Results is []) ?? 0);
                     return result;
                 },
             },
@@ -214,16 +210,16 @@ public sealed class QueryTests : IAsyncLifetime
         _levels[0].Close();
 
         // Task.Run avoids the synchronization context of xUnit, which is slow with so many continuations.
-        Task<QueryResult>[] queries =
+        Task<Reply<PipelineResult[]>>[] queries =
         [
             .. Enumerable.Range(0, limit + 1).Select(_ => Task.Run(() => _server.Node.QueryAsync(request).AsTask())),
         ];
-        Task<QueryResult> first = await Task.WhenAny(queries).WaitAsync(Eventually.Timeout);
+        Task<Reply<PipelineResult[]>> first = await Task.WhenAny(queries).WaitAsync(Eventually.Timeout);
         _levels[0].Open();
 
-        Assert.Contains("too many slow reads", (await first).Detail, StringComparison.Ordinal);
-        Assert.Single(await Task.WhenAll(queries), static result => result.Pipelines is null);
-        Assert.NotNull((await _server.Node.QueryAsync(request)).Pipelines);
+        Assert.Contains("too many slow reads", (await first).Refusal?.Text, StringComparison.Ordinal);
+        Assert.Single(await Task.WhenAll(queries), static result => result.Value is null);
+        Assert.NotNull((await _server.Node.QueryAsync(request)).Value);
     }
 
     [Fact]

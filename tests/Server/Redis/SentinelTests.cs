@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Access;
@@ -123,11 +124,11 @@ public sealed class SentinelTests
     [Fact]
     public async Task A_subscriber_of_events_needs_no_primary_and_outlasts_the_other_subscribers()
     {
-        var brokerSessionEnds = new TaskCompletionSource<MessageReply>();
+        var brokerSessionEnds = new TaskCompletionSource<Reply<MessageReply>>();
         int requests = 0;
         await using TestServer server = await StartAsync(AtSecond, onExchange: _ =>
             Interlocked.Increment(ref requests) == 1
-                ? Task.FromResult(new MessageReply(MessageOutcome.Done, Messages: []))
+                ? Task.FromResult<Reply<MessageReply>>(new MessageReply(Messages: []))
                 : brokerSessionEnds.Task
         );
         using Wire switches = await server.ConnectAsync();
@@ -138,7 +139,7 @@ public sealed class SentinelTests
         Assert.Equal(0, requests);
         await mixed.SendAsync(AskMaster, "SUBSCRIBE +switch-master", "SUBSCRIBE news");
 
-        brokerSessionEnds.SetResult(new MessageReply(MessageOutcome.Gap));
+        brokerSessionEnds.SetResult(new Refusal(RefusalCode.Gone, "gap"));
         Assert.Null(await mixed.ReadAsync());
         _store.Locations = AtSecond with { Primary = null };
 
@@ -292,7 +293,7 @@ public sealed class SentinelTests
     private Task<TestServer> StartAsync(
         RedisLocations locations,
         string? own = null,
-        Func<MessageRequest, Task<MessageReply>>? onExchange = null
+        Func<MessageRequest, Task<Reply<MessageReply>>>? onExchange = null
     ) =>
         TestServer.StartAsync(
             store: node =>

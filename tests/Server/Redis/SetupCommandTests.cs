@@ -21,7 +21,7 @@ public sealed class SetupCommandTests
     {
         await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
-            OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Unavailable)),
+            OnExchange = static _ => Task.FromResult<Reply<MessageReply>>(Refusal.Unavailable("no master")),
             OnWrite = static _ => Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
         });
         using Wire client = await server.ConnectAsync();
@@ -38,7 +38,7 @@ public sealed class SetupCommandTests
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
-                ++polls == 1 ? new MessageReply(MessageOutcome.Unavailable) : await node.CallBrokerAsync(request),
+                ++polls == 1 ? Refusal.Unavailable("no master") : await node.CallBrokerAsync(request),
         });
         using Wire client = await server.ConnectAsync();
 

@@ -40,14 +40,14 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Gets all requests but those without a position, such as probes.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; init; }
 
-    public Func<CommandRequest, Task<QueryResult>>? OnQuery { get; init; }
+    public Func<CommandRequest, Task<Reply<PipelineResult[]>>>? OnQuery { get; init; }
 
     /// <summary>Called before each call that reads whole entries.</summary>
     public Action? BeforeRead { get; init; }
 
-    public Func<PrimaryRequest, CancellationToken, Task>? BeforeWrite { get; init; }
+    public Func<WriteRequest, CancellationToken, Task>? BeforeWrite { get; init; }
 
-    public Func<MessageRequest, Task<MessageReply>>? OnExchange { get; init; }
+    public Func<MessageRequest, Task<Reply<MessageReply>>>? OnExchange { get; init; }
 
     public Func<GatewayInvalidationRequest, ValueTask<GatewayInvalidationReply?>>? OnPoll { get; init; }
 
@@ -60,16 +60,13 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         return NoMaster;
     }
 
-    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
+    public async ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         await (BeforeList?.Invoke(query) ?? Task.CompletedTask);
         return await node.ListAsync(query, cancellationToken);
     }
 
-    public async ValueTask<WriteResult> WriteAsync(
-        PrimaryRequest request,
-        CancellationToken cancellationToken = default
-    )
+    public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {
         await (BeforeWrite?.Invoke(request, cancellationToken) ?? Task.CompletedTask);
         if (WriteRefusal is { } refusal)
@@ -82,11 +79,11 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
             : await OnWrite((CommandRequest)request);
     }
 
-    public ValueTask<QueryResult> QueryAsync(CommandRequest request)
+    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
     {
         if (RefusesReads)
         {
-            return new(new QueryResult(Pipelines: null, "no master"));
+            return new(Refusal.Unavailable("no master"));
         }
 
         return OnQuery is null || request.Pipelines is [] ? node.QueryAsync(request) : new(OnQuery(request));
@@ -116,7 +113,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         CancellationToken cancellationToken = default
     ) => node.DeleteAsync(asked, cancellationToken);
 
-    public ValueTask<ChangesResult> ReadChangesAsync(
+    public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
     ) => node.ReadChangesAsync(query, cancellationToken);
@@ -126,6 +123,6 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         CancellationToken cancellationToken = default
     ) => OnPoll is null ? node.GetInvalidationsAsync(request, cancellationToken) : OnPoll(request);
 
-    public ValueTask<MessageReply> CallBrokerAsync(MessageRequest request) =>
+    public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         OnExchange is null ? node.CallBrokerAsync(request) : new(OnExchange(request));
 }

@@ -59,30 +59,30 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
         TimeProvider? nodeTime = null,
         int pageBytes = 4096,
         Func<IStore, IStore>? disk = null,
-        IMeterFactory? meters = null
+        IMeterFactory? meters = null,
+        Func<NodeServices, NodeServices>? services = null
     )
     {
         TimeProvider time = nodeTime ?? TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
-        var usual = new NodeSettings
+        var usual = new NodeSettings { Name = Name };
+        var usualServices = new NodeServices
         {
-            Name = Name,
             Commands = new CommandEngine(pageBytes),
             CommandThread = new CommandThread(time, onStuck: Environment.FailFast, stuckTime: Eventually.Timeout),
             NewQueryThread = () => new CommandThread(time),
         };
         var log = new TestLog();
         var memory = new MemoryStore(Guid.NewGuid(), time);
-        Node node = transport.Node = new Node(
-            settings?.Invoke(usual) ?? usual,
-            disk?.Invoke(memory) ?? memory,
-            transport,
-            new NodeScheduler(),
-            time,
-            new Random(),
-            new Logger<Node>(new LoggerFactory([log])),
-            meters: meters
-        );
+        Node node = new NodeBuilder(disk?.Invoke(memory) ?? memory, transport)
+        {
+            Settings = settings?.Invoke(usual) ?? usual,
+            Services = services?.Invoke(usualServices) ?? usualServices,
+            Time = time,
+            Random = new Random(),
+            Log = new Logger<Node>(new LoggerFactory([log])),
+            Meters = meters,
+        }.Build();
         node.Start();
 
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -117,7 +117,7 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
     /// <summary>Returns the stored keys.</summary>
     public async Task<string[]> KeysAsync() =>
         [
-            .. (await node.ListAsync(new ListQuery("", null, ListQuery.MaxLimit, IsStrong: true))).Keys.Select(
+            .. (await node.ListAsync(new ListQuery("", null, ListQuery.MaxLimit, IsStrong: true))).Value!.Keys.Select(
                 static key => key.Key
             ),
         ];

@@ -332,12 +332,12 @@ public sealed class UnackedPopTests
         });
         Assert.Null(await closed);
         await WaitUntilPopsResolvedAsync(server, time);
-        QueryResult left = await server.Node.QueryAsync(
+        Reply<PipelineResult[]> left = await server.Node.QueryAsync(
             new([
                 [TestCommands.Parse("LRANGE k 0 -1")],
             ])
         );
-        Assert.Equal("*1 $1 b", left.Pipelines![0].Results[0].Text());
+        Assert.Equal("*1 $1 b", left.Value![0].Results[0].Text());
     }
 
     // A gap disconnects subscribers, even if no command fails. Celery then closes its other connections, without
@@ -355,7 +355,7 @@ public sealed class UnackedPopTests
     )
     {
         var time = new TestTime();
-        var poll = new TaskCompletionSource<MessageReply>();
+        var poll = new TaskCompletionSource<Reply<MessageReply>>();
         await using TestServer server = await TestServer.StartAsync(
             portTime: time,
             nodeTime: _nodeTime,
@@ -386,7 +386,7 @@ public sealed class UnackedPopTests
                     await WaitUntilPopsResolvedAsync(server, time);
                     break;
                 case "disconnect":
-                    poll.SetResult(new MessageReply(MessageOutcome.Gap));
+                    poll.SetResult(new Refusal(RefusalCode.Gone, "gap"));
                     Assert.Null(await subscriber.ReadAsync());
                     time.Advance(Tick);
                     break;

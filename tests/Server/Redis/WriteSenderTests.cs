@@ -16,7 +16,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
     private readonly TestTime _time = new();
     private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
     private readonly ConcurrentQueue<CommandRequest> _writes = new();
-    private readonly ConcurrentQueue<Task<MessageReply>> _drains = new();
+    private readonly ConcurrentQueue<Task<Reply<MessageReply>>> _drains = new();
     private Task<WriteResult>? _nextResult;
     private TestServer _server = null!;
     private FakeWaitingClient _client = null!;
@@ -41,7 +41,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
             },
             OnExchange = request =>
             {
-                Task<MessageReply> reply = CallBrokerAsync(request);
+                Task<Reply<MessageReply>> reply = CallBrokerAsync(request);
                 _drains.Enqueue(reply);
                 return reply;
             },
@@ -78,7 +78,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
     public async Task Only_the_client_that_has_published_waits_until_the_subscribers_have_the_message()
     {
         var poll = new MessageRequest(MessageRequestKind.Poll, Guid.NewGuid(), IsUrgent: true);
-        MessageReply opened = await CallBrokerAsync(poll);
+        Reply<MessageReply> opened = await CallBrokerAsync(poll);
         var earlier = new TaskCompletionSource<WriteResult>();
         _nextResult = earlier.Task;
         _ = SendAsync("SET earlier 1");
@@ -91,12 +91,12 @@ public sealed class WriteSenderTests : IAsyncLifetime
         Assert.Equal(2, _writes.Last().Pipelines.Length);
         await Eventually.TrueAsync(() => !_drains.IsEmpty || publisher.IsCompleted);
         Assert.Equal("+OK", await SendAsync("SET later 1"));
-        poll = poll with { Timeline = opened.Timeline, Position = opened.Position };
-        MessageReply fetched = await CallBrokerAsync(poll);
-        Assert.Single(fetched.Messages!);
+        poll = poll with { Timeline = opened.Value!.Timeline, Position = opened.Value!.Position };
+        Reply<MessageReply> fetched = await CallBrokerAsync(poll);
+        Assert.Single(fetched.Value!.Messages!);
         Assert.False(publisher.IsCompleted || _drains.Single().IsCompleted);
 
-        _ = CallBrokerAsync(poll with { Position = fetched.Position });
+        _ = CallBrokerAsync(poll with { Position = fetched.Value!.Position });
         Assert.Equal(":0", await publisher);
     }
 
@@ -132,7 +132,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
         Assert.Equal(1, transfers);
     }
 
-    private Task<MessageReply> CallBrokerAsync(MessageRequest request) =>
+    private Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         _server.Node.CallBrokerAsync(request).AsTask();
 
     private Task<string> SendAsync(string command) => _client.AskAsync(command);

@@ -27,7 +27,7 @@ public sealed class HttpsSettingsTests : IDisposable
         Assert.Equal([9443, 9444, 9445], nodes.Select(static node => node.Https.Port));
         Assert.Single(nodes.Select(static node => node.Certificate).Distinct());
         Assert.Equal("node-1 http://127.0.0.1:8181", nodes[0].NameAndUrl);
-        Assert.Empty(nodes[0].ToNodeSettings().Warnings());
+        Assert.Empty(nodes[0].ToNodeServices().Warnings());
     }
 
     [Fact]
@@ -41,7 +41,7 @@ public sealed class HttpsSettingsTests : IDisposable
     public void An_expiring_certificate_is_a_warning_of_the_node()
     {
         _folder.Replace(CertificateFolder.Issue(_authority, -1, 5));
-        string warning = Assert.Single(Assert.Single(Read(null)).ToNodeSettings().Warnings());
+        string warning = Assert.Single(Assert.Single(Read(null)).ToNodeServices().Warnings());
         Assert.StartsWith("the certificate of Https:CertificateFile expires on", warning, StringComparison.Ordinal);
     }
 

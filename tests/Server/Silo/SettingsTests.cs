@@ -316,12 +316,8 @@ public sealed class SettingsTests
         {
             Name = read.Name,
             Url = read.Url,
-            Warnings = read.Warnings,
             Version = read.Version,
-            Commands = read.Commands,
             LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
-            CommandThread = read.CommandThread,
-            NewQueryThread = read.NewQueryThread,
             ClusterKeys = read.ClusterKeys,
         };
         Assert.Equal(expected, read);

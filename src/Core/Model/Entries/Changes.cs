@@ -139,30 +139,8 @@ public sealed record ChangesQuery(
     public const int MaxBytes = 1 << 20;
 }
 
-/// <summary>The outcome of a read of the change feed.</summary>
-public enum ChangesOutcome
-{
-    /// <summary>A page of changes. It is empty if there was no matching change during the wait.</summary>
-    Page = 0,
-
-    /// <summary>
-    /// Tombstones that the watcher needs were purged, or the primary's log lacks the resume token's position. The
-    /// watcher must start over with a listing.
-    /// </summary>
-    Gone = 1,
-
-    /// <summary>No primary answered.</summary>
-    Unavailable = 2,
-
-    /// <summary>Too many reads are in progress. Try again later.</summary>
-    Busy = 3,
-}
-
-/// <summary>A page of changes in ascending order.</summary>
-/// <param name="Outcome">The outcome.</param>
+/// <summary>A page of changes in ascending order. It is empty if no change matched during the wait.</summary>
 /// <param name="Entries">The changed entries, including tombstones; empty if the filter omits values.</param>
-/// <param name="Node">The name of the node that answered.</param>
-/// <param name="Detail">An explanation for the caller if there is no page.</param>
 /// <param name="Through">
 /// The position through which the feed was scanned; zero if nothing was scanned. The position can be later than the
 /// last change, because system keys and user keys that do not match the filter are skipped.
@@ -174,10 +152,7 @@ public enum ChangesOutcome
 /// <param name="Headers">The changed entries without their values, if the filter omits values.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changesresult")]
 public sealed record ChangesResult(
-    [property: Id(0)] ChangesOutcome Outcome,
     [property: Id(1)] Entry[] Entries,
-    [property: Id(2)] string Node,
-    [property: Id(3)] string? Detail = null,
     [property: Id(4)] LogPosition Through = default,
     [property: Id(5)] LogPosition SnapshotThrough = default,
     [property: Id(6)] LogPosition ReadAt = default,
@@ -200,9 +175,6 @@ public sealed record ChangesResult(
             return Headers is null ? Entries[^1].Version : Headers[^1].Version;
         }
     }
-
-    /// <summary>True if this is a page without changes.</summary>
-    public bool IsEmptyPage => Outcome == ChangesOutcome.Page && Count == 0;
 
     /// <summary>
     /// Returns the resume token for a position: the version of a change in this page, or <see cref="Through"/>.

@@ -26,7 +26,7 @@ public sealed record CommandRequest(
     [property: Id(3)] TimeSpan ExpectedCost = default,
     [property: Id(4)] string[]? Confirmed = null,
     [property: Id(5)] bool IsLarge = false
-) : PrimaryRequest
+) : WriteRequest
 {
     /// <summary>The <see cref="ExpectedCost"/> of a query that is probably cheap, but may take as long as it needs.</summary>
     public static TimeSpan MinCostAlone { get; } = TimeSpan.FromMilliseconds(1);
@@ -66,15 +66,4 @@ public sealed record PipelineResult(
     [property: Id(1)] KeyVersion[] Versions,
     [property: Id(2)] LogPosition? PublishedAt = null,
     [property: Id(3)] bool HasManyKeys = false
-);
-
-/// <summary>The result of a request whose commands are all queries.</summary>
-/// <param name="Pipelines">The results of the first pipelines; null if the request has failed.</param>
-/// <param name="Detail">The reason for a failure, for the client.</param>
-/// <param name="IsTooLarge">True if the request exceeds a limit, so that no further attempt can succeed.</param>
-[GenerateSerializer, Immutable, Alias("diststore.queryresult")]
-public sealed record QueryResult(
-    [property: Id(0)] PipelineResult[]? Pipelines,
-    [property: Id(1)] string? Detail = null,
-    [property: Id(2)] bool IsTooLarge = false
 );

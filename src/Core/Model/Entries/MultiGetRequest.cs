@@ -74,25 +74,18 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     }
 
     /// <summary>Creates the result of a strong read.</summary>
-    /// <param name="reply">The reply of the primary, if there was one.</param>
-    /// <param name="name">The name of the process that answers the caller.</param>
-    /// <param name="keyCount">The number of requested keys.</param>
-    /// <param name="availability">Provides the reason if the primary did not answer.</param>
-    internal static MultiGetResult Of(SnapshotReply? reply, string name, int keyCount, Availability availability)
+    internal static MultiGetResult Of(Reply<Entry?[]> reply, int keyCount)
     {
-        if (reply?.Status == SnapshotStatus.Read)
+        if (!reply.IsRefused)
         {
-            return OfSnapshot(reply.Entries, name, keyCount);
+            return OfSnapshot(reply.Value, reply.Node, keyCount);
         }
 
-        ReadOutcome outcome = reply?.Status == SnapshotStatus.Busy ? ReadOutcome.Busy : ReadOutcome.Unavailable;
-        string detail = reply?.Status switch
-        {
-            SnapshotStatus.Busy => "too many strong multi-key reads are in progress; try again later",
-            SnapshotStatus.WritesPending => RefusalText.ExpiryPending,
-            _ => $"the current values of these keys are unknown: {availability.NoAnswerReason}",
-        };
-        return Failed(new ReadResult(outcome, Entry: null, name, detail));
+        Refusal refusal = reply.Refusal;
+        ReadOutcome outcome = refusal.Code == RefusalCode.Busy ? ReadOutcome.Busy : ReadOutcome.Unavailable;
+        string preface =
+            refusal.Code == RefusalCode.Unavailable ? "the current values of these keys are unknown: " : "";
+        return Failed(new ReadResult(outcome, Entry: null, reply.Node, preface + refusal.Text));
     }
 
     /// <summary>

@@ -22,7 +22,7 @@ public sealed record Transaction(
     [property: Id(2)] bool IsSingleKey = false,
     [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
     [property: Id(4)] long MaxBytes = long.MaxValue
-) : PrimaryRequest
+) : WriteRequest
 {
     /// <summary>The maximum number of operations.</summary>
     public const int MaxOperations = 64;

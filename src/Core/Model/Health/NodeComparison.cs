@@ -23,7 +23,7 @@ internal static class NodeComparison
     {
         PingReply? medianNode = FindMedianClock(all);
         PingReply? primary = all.FirstOrDefault(static node => node.Role == NodeRole.Primary);
-        long primaryDataBytes = primary?.LiveBytes ?? 0;
+        long primaryDataBytes = primary?.Details.LiveBytes ?? 0;
         // medianNode is null only if there are no replies, and the lambda then never runs.
         return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes));
     }
@@ -37,13 +37,13 @@ internal static class NodeComparison
             return false;
         }
 
-        TimeSpan offset = node.Clock - medianNode.Clock;
+        TimeSpan offset = node.Details.Clock - medianNode.Details.Clock;
         return offset.Duration() > MaxClockOffset;
     }
 
     private static IEnumerable<string> WarningsOf(PingReply node, PingReply medianNode, long primaryDataBytes)
     {
-        string[] reported = node.Warnings ?? [];
+        string[] reported = node.Details.Warnings ?? [];
         IEnumerable<string> found = Compare(node, medianNode, primaryDataBytes);
         return reported.Concat(found).Select(warning => $"{node.Id.Name}: {warning}");
     }
@@ -52,11 +52,11 @@ internal static class NodeComparison
     // clocks. So of two clocks that differ, the one that is ahead counts as wrong. A clock that is ahead is the more
     // harmful one, because a primary with such a clock would delete keys before they expire.
     private static PingReply? FindMedianClock(IReadOnlyCollection<PingReply> all) =>
-        all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
+        all.OrderBy(static node => node.Details.Clock).ElementAtOrDefault((all.Count - 1) / 2);
 
     private static IEnumerable<string> Compare(PingReply node, PingReply medianNode, long primaryDataBytes)
     {
-        TimeSpan offset = node.Clock - medianNode.Clock;
+        TimeSpan offset = node.Details.Clock - medianNode.Details.Clock;
         if (offset.Duration() > MaxClockOffset)
         {
             string seconds = offset.Duration().TotalSeconds.ToString("N0", CultureInfo.InvariantCulture);
@@ -65,13 +65,13 @@ internal static class NodeComparison
                 + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
         }
 
-        // A sync replaces the node's own data, so node.LiveBytes counts as room for the primary's data.
+        // A sync replaces the node's own data, so node.Details.LiveBytes counts as room for the primary's data.
         bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Cache;
-        if (node.FreeBytes < MinFreeBytes)
+        if (node.Details.FreeBytes < MinFreeBytes)
         {
             yield return "its disk is full, so it cannot work as a master; free space";
         }
-        else if (mayBecomeMaster && node.FreeBytes + node.LiveBytes < primaryDataBytes)
+        else if (mayBecomeMaster && node.Details.FreeBytes + node.Details.LiveBytes < primaryDataBytes)
         {
             yield return "its disk has less room than the masters' data takes, so it may fail as a master; "
                 + "free space, or set Masters:Eligible=false";

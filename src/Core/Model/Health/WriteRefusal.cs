@@ -75,6 +75,7 @@ internal static class RefusalText
     public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string ExpiryPending = "some of these keys have expired, but their deletes are pending; try again";
+    public const string TooManySnapshots = "too many strong multi-key reads are in progress; try again later";
     public const string LargeIsOff = "this command has too many keys or bytes, and large commands are turned off";
 
     public const string BacklogFull = "the subscribers lag too far behind; publish more slowly";

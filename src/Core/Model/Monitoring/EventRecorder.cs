@@ -14,12 +14,6 @@ namespace Diststore.Core.Model.Monitoring;
 /// <param name="record">Stores an event. It must not block.</param>
 public sealed class EventRecorder(string node, Action<EventDraft> record)
 {
-    /// <summary>
-    /// The reason that the registry gives for a view that drops the other master at the primary's request. The registry
-    /// records no event for such a view, because the primary records one with the details.
-    /// </summary>
-    public const string DroppedByPrimary = "the primary lost the other master";
-
     /// <summary>The kind of the event of a complete backup.</summary>
     public const string BackupKind = "backup";
 
@@ -149,7 +143,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         {
             Bad(SplitBrainKind, "Writes are refused because of two timelines", reason);
         }
-        else if (DropsSecondary(former, view) && reason != DroppedByPrimary)
+        else if (DropsSecondary(former, view))
         {
             OutOfSync(former.Other!.Name, reason, view.Epoch);
         }

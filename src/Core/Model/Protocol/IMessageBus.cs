@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Model.Protocol;
 
@@ -9,8 +8,11 @@ namespace Diststore.Core.Model.Protocol;
 /// </summary>
 public interface IMessageBus
 {
-    /// <summary>Sends a request to the <c>PubSubBroker</c> of the primary. Each request is safe to repeat.</summary>
-    ValueTask<MessageReply> CallBrokerAsync(MessageRequest request);
+    /// <summary>
+    /// Sends a request to the <c>PubSubBroker</c> of the primary. Each request is safe to repeat. A poll is refused with
+    /// <see cref="RefusalCode.Gone"/> if the process may have missed messages.
+    /// </summary>
+    ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request);
 }
 
 /// <summary>A message that a client has published. It is never stored.</summary>
@@ -83,21 +85,7 @@ public sealed record MessageRequest(
     [property: Id(6)] bool IsUrgent = false
 );
 
-/// <summary>The outcome of a <see cref="MessageRequest"/>.</summary>
-public enum MessageOutcome
-{
-    /// <summary>Done.</summary>
-    Done = 0,
-
-    /// <summary>No primary has answered.</summary>
-    Unavailable = 1,
-
-    /// <summary>The primary's backlog does not cover the position, so the process may have missed messages.</summary>
-    Gap = 2,
-}
-
 /// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
-/// <param name="Outcome">The outcome.</param>
 /// <param name="Timeline">The timeline for the next poll.</param>
 /// <param name="Position">The position for the next poll.</param>
 /// <param name="Messages">The messages after the poll's position, through that of this reply.</param>
@@ -105,14 +93,11 @@ public enum MessageOutcome
 /// <param name="Receivers">
 /// After a drain, the number of receivers of each message of the batch; null if no session has counted any.
 /// </param>
-/// <param name="View">The newest view that the called node knows, if it is not the primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.messagereply")]
 public sealed record MessageReply(
-    [property: Id(0)] MessageOutcome Outcome,
     [property: Id(1)] Guid Timeline = default,
     [property: Id(2)] LogPosition Position = default,
     [property: Id(3)] Message[]? Messages = null,
     [property: Id(4)] bool HasMore = false,
-    [property: Id(5)] int[]? Receivers = null,
-    [property: Id(6)] MasterView? View = null
+    [property: Id(5)] int[]? Receivers = null
 );

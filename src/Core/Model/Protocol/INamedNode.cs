@@ -9,9 +9,9 @@ namespace Diststore.Core.Model.Protocol;
 [Alias("diststore.INamedNode")]
 public interface INamedNode
 {
-    /// <summary>Starts a backup of this node, if it is an in-sync master.</summary>
-    [Alias("StartBackup"), OperatorCall, ResponseTimeout(CallTimeouts.Limit)]
-    Task<BackupStart> StartBackupAsync();
+    /// <summary>Starts a backup of this node, if it is an in-sync master. Returns its id.</summary>
+    [Alias("StartOwnBackup"), OperatorCall, ResponseTimeout(CallTimeouts.Limit)]
+    Task<Reply<Guid>> StartOwnBackupAsync();
 
     /// <summary>Returns the next part of a backup that this node has started.</summary>
     [Alias("ReadBackup"), ResponseTimeout(CallTimeouts.Limit)]
@@ -39,5 +39,5 @@ public interface INamedNode
 
     /// <summary>Returns a page of the keys that this node holds, in order, after <paramref name="after"/>.</summary>
     [Alias("GetKeys"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<KeysResult> GetKeysAsync(string? after);
+    Task<Reply<KeysResult>> GetKeysAsync(string? after);
 }

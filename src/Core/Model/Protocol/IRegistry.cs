@@ -63,14 +63,14 @@ public interface IRegistry
     /// if a master that was in sync answers, or if <paramref name="acceptsDataLoss"/> is false.
     /// </summary>
     [Alias("ForceElection"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss);
+    Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss);
 
     /// <summary>
     /// Gives the named master a restart grace if it stops within <paramref name="time"/>. For operators. A time of zero
     /// ends the maintenance and its restart grace. Refused if the node is not a master in sync.
     /// </summary>
     [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time);
+    Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time);
 }
 
 /// <summary>The state of the registry and its storage.</summary>
@@ -89,17 +89,6 @@ public sealed record StorageReport(
     [property: Id(1)] bool IsWritable,
     [property: Id(2)] string? AwaitedMaster = null,
     [property: Id(3)] OlderStore? OlderStore = null
-);
-
-/// <summary>The reply to an operator.</summary>
-/// <param name="Outcome">The outcome.</param>
-/// <param name="Detail">A text for the operator, if the request was not done.</param>
-/// <param name="View">The stored view.</param>
-[GenerateSerializer, Immutable, Alias("diststore.operatorreply")]
-public sealed record OperatorReply(
-    [property: Id(0)] RoleOutcome Outcome,
-    [property: Id(1)] string? Detail,
-    [property: Id(2)] MasterView? View
 );
 
 /// <summary>The content of the registry's storage.</summary>

@@ -12,27 +12,24 @@ public interface ITransport
     IRegistry Registry { get; }
 
     /// <summary>
-    /// Returns the node of that name. If no live node has the name, this method or a call on the returned peer throws
+    /// Returns the node of that name. If no live node has the name, this method or a call on the result throws
     /// <see cref="NodeNotFoundException"/>, and nothing was sent. After any other exception the outcome is unknown.
     /// </summary>
-    IPeer Peer(string node);
+    NodeApi Node(string node);
 
     /// <summary>
-    /// Returns a peer whose calls go to <paramref name="node"/> through <paramref name="relay"/>. The relay passes each
-    /// call on unchanged, once and directly. Exceptions mean the same as with <see cref="Peer"/>.
+    /// Returns <paramref name="node"/> as it is reached through <paramref name="relay"/>. The relay passes each call on
+    /// unchanged, once and directly. Exceptions mean the same as with <see cref="Node"/>.
     /// </summary>
-    IPeer PeerThrough(string relay, string node);
+    NodeApi NodeThrough(string relay, string node);
 
     /// <summary>
     /// Makes a call that can be large or slow. It travels as many short calls, so it holds up no other message, and
-    /// fails only if one of those gets no reply. Exceptions mean the same as with <see cref="Peer"/>.
+    /// fails only if one of those gets no reply. Exceptions mean the same as with <see cref="Node"/>.
     /// </summary>
-    /// <param name="peer">The called node.</param>
-    /// <param name="request">
-    /// The argument of <see cref="IPeer.WriteOnPrimaryAsync"/>, <see cref="IPeer.QueryOnPrimaryAsync"/> or
-    /// <see cref="IPeer.ReplicateAsync"/>. Its type selects the method.
-    /// </param>
-    Task<TReply> CallInChunksAsync<TReply>(IPeer peer, object request);
+    /// <param name="node">The called node.</param>
+    /// <param name="request">The argument of <see cref="NodeApi.CallAsync"/>.</param>
+    Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request);
 
     /// <summary>Sends a datagram to all other nodes, by multicast or one by one. It may be lost.</summary>
     void Multicast(ReadOnlySpan<byte> datagram);

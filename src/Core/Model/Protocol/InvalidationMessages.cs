@@ -80,14 +80,14 @@ public sealed record LocalEntriesReport(
 public readonly record struct PrimaryTimestamp([property: Id(0)] long DirectoryId, [property: Id(1)] long At);
 
 /// <summary>The reply to an <see cref="InvalidationRequest"/>.</summary>
-/// <param name="View">The primary's view, or the newest one that the node knows.</param>
-/// <param name="Page">The changes. Null if the node is not a verified primary.</param>
+/// <param name="View">The primary's view.</param>
+/// <param name="Page">The changes.</param>
 /// <param name="Timestamp">The polling node sends this back with its next <see cref="LocalEntriesReport"/>.</param>
-/// <param name="PrimaryClock">The primary's wall clock, for expiry times. Null without a page.</param>
+/// <param name="PrimaryClock">The primary's wall clock, for expiry times.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]
 public sealed record InvalidationReply(
-    [property: Id(0)] MasterView? View,
-    [property: Id(1)] InvalidationPage? Page = null,
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] InvalidationPage Page,
     [property: Id(2)] PrimaryTimestamp Timestamp = default,
     [property: Id(3)] DateTimeOffset? PrimaryClock = null
 );

@@ -72,5 +72,5 @@ internal static class ClusterIdentity
     private static string DescribeCluster(PingReply[] nodes) => string.Join(", ", nodes.Select(DescribeNode));
 
     private static string DescribeNode(PingReply node) =>
-        $"{node.Id.Name} ({KeyCountText.Of(node.StoredKeys)} on disk, log up to {node.Last})";
+        $"{node.Id.Name} ({KeyCountText.Of(node.Details.StoredKeys)} on disk, log up to {node.Last})";
 }

@@ -10,19 +10,16 @@ public readonly record struct EpochStart([property: Id(0)] long Epoch, [property
 /// <summary>The result of looking for a position in a log.</summary>
 public enum LogPresence
 {
-    /// <summary>The node cannot tell, because it is not the primary of that view, or not ready.</summary>
-    Unknown = 0,
-
     /// <summary>The log has the position.</summary>
-    Contained = 1,
+    Contained = 0,
 
     /// <summary>
     /// The log lacks the position: the position is from a discarded log, or beyond the end of this log.
     /// </summary>
-    Missing = 2,
+    Missing = 1,
 
     /// <summary>The position is older than the oldest epoch that the <see cref="EpochHistory"/> still has.</summary>
-    TooOld = 3,
+    TooOld = 2,
 }
 
 /// <summary>

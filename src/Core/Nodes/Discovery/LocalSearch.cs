@@ -138,5 +138,5 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
     }
 
     private Task<LocalReply?> FetchAsync(string node, string key) =>
-        context.CallAsync<LocalReply>(node, peer => peer.FetchLocalAsync(key));
+        context.CallAsync<LocalReply>(node, api => api.Peer.FetchLocalAsync(key));
 }

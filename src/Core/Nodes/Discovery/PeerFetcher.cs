@@ -138,7 +138,7 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             }
             else
             {
-                replies = await context.CallAsync<FetchReply?[]>(node, peer => peer.FetchAsync(requests)!);
+                replies = await context.CallAsync<FetchReply?[]>(node, api => api.Peer.FetchAsync(requests)!);
             }
 
             var fetched = new PeerReply?[requests.Length];

@@ -170,7 +170,7 @@ internal sealed class ClusterObserver(
         RecordReplies(replies, view);
         VoterReport[] voters =
         [
-            .. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>(),
+            .. replies.Select(static reply => reply.Voters).Append(context.Services.Voters()).OfType<VoterReport>(),
         ];
 
         // Of the nodes with a damaged store, prefer one that knows what a repair could not restore.

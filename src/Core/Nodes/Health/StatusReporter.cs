@@ -1,7 +1,9 @@
 using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -18,10 +20,53 @@ internal sealed class StatusReporter(
     RoleChanges roleChanges
 )
 {
+    private readonly AsyncCondition _viewEntered = new();
+
     /// <summary>True if the node has started its loops.</summary>
     public bool HasStarted { get; set; }
 
+    /// <inheritdoc cref="Node.SyncProgress"/>
+    public SyncEstimate? SyncProgress =>
+        roleManager.Learner is { } learner && observer.PrimaryReply is { } primary
+            ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
+            : null;
+
     private string Name => context.Name;
+
+    /// <summary>Returns the Redis ports of the nodes, as their last pings have named them. Thread-safe.</summary>
+    public RedisLocations Locate()
+    {
+        string? primary = roleManager.Views.Newest?.Primary.Name;
+        PingReply[] others = [.. observer.LastReplies.Where(reply => reply.Id.Name != Name)];
+        bool isRelayed = context.Relay?.Primary == primary;
+        return new RedisLocations(
+            HasView: primary is not null,
+            Primary: isRelayed ? null : Array.Find(others, reply => reply.Id.Name == primary)?.RedisUrl,
+            Others: [.. others.Select(static reply => reply.RedisUrl).OfType<string>()]
+        );
+    }
+
+    public void OnViewEntered() => _viewEntered.NotifyAll();
+
+    /// <inheritdoc cref="Node.WaitForViewAsync"/>
+    public async Task<ResponderState> WaitForViewAsync(long knownEpoch, Func<string?> notReadyReason)
+    {
+        if ((roleManager.Views.Newest?.Epoch ?? 0) <= knownEpoch)
+        {
+            await _viewEntered.WaitAsync(MemberList.PollWait, context.Time, CancellationToken.None);
+        }
+
+        string[] self = context.Settings.RequiresToken ? [Name] : [];
+        string[] primary = observer.PrimaryReply is { RequiresToken: true } reply ? [reply.Id.Name] : [];
+        return new ResponderState(
+            context.Self,
+            HasStarted,
+            notReadyReason(),
+            roleManager.Views.Newest,
+            observer.LatestAvailability,
+            [.. self, .. primary]
+        );
+    }
 
     /// <summary>Pings all nodes, and returns the cluster's status.</summary>
     public async Task<ClusterStatus> CollectAsync()
@@ -34,7 +79,7 @@ internal sealed class StatusReporter(
         NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ToStatus(name, ping, newestView))];
         VoterReport[] voterReports = [.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()];
         VoterStatus[] voters = VoterReport.Merge(voterReports).Voters;
-        DownNode[] down = [.. context.Settings.Down().ExceptBy(members, static node => node.Name)];
+        DownNode[] down = [.. context.Services.Down().ExceptBy(members, static node => node.Name)];
 
         // The status should name an absent node only once. ClusterStatus already lists the missing masters, so they get
         // no warning as down nodes. A silent voter gets no warning if it is a missing master, is down, or is
@@ -67,7 +112,7 @@ internal sealed class StatusReporter(
             return await HandlePingAsync(write: false);
         }
 
-        return await context.CallAsync(member, static peer => peer.PingAsync(write: false));
+        return await context.CallAsync(member, static node => node.Peer.PingAsync(write: false));
     }
 
     /// <summary>
@@ -86,7 +131,7 @@ internal sealed class StatusReporter(
         IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
         List<string> warnings = CollectWarnings(quarantined);
         long replicatedKeys = CountsStoreInsteadOfCache() ? state.Entries : cache.Count;
-        VoterReport voters = context.Settings.Voters();
+        VoterReport voters = context.Services.Voters();
         return new PingReply(
             context.Self,
             state.View,
@@ -103,25 +148,29 @@ internal sealed class StatusReporter(
             state.SyncPosition,
             state.CompactedThrough,
             roleManager.Primary?.Problems,
-            context.Settings.Url,
-            context.Settings.Version,
             roleChanges.HasSteppedDown,
             IsStarting: !HasStarted,
             ClusterIdentity: state.ClusterIdentity,
-            Warnings: warnings.Count > 0 ? [.. warnings] : null,
             RequiresToken: context.Settings.RequiresToken,
             Voters: voters is { Voters.Length: > 0 } ? voters : null,
             QuarantinedStores: quarantined.Count > 0 ? [.. quarantined] : null,
             Committed: FindCommitted(state),
             VerifiedThrough: roleManager.Scrubber.VerifiedThrough,
             IsEligible: context.Settings.IsEligible,
-            Clock: context.UtcNow,
-            FreeBytes: context.Store.RecentFreeBytes,
-            LiveBytes: state.LiveBytes,
             Reached: observer.ReachedNodes,
-            RedisUrl: context.Settings.RedisUrl,
-            StoredKeys: state.Entries
-        );
+            RedisUrl: context.Settings.RedisUrl
+        )
+        {
+            Details = new NodeDetails(
+                context.Settings.Url,
+                context.Settings.Version,
+                warnings.Count > 0 ? [.. warnings] : null,
+                context.UtcNow,
+                store.RecentFreeBytes,
+                state.LiveBytes,
+                state.Entries
+            ),
+        };
     }
 
     private NodeStatus ToStatus(string name, PingReply? ping, MasterView? newestView)
@@ -148,7 +197,7 @@ internal sealed class StatusReporter(
         }
 
         // Only the keys on disk show an operator whose data to keep.
-        long keys = observer.LatestAvailability.MayNeedChoiceOfData ? ping.StoredKeys : ping.Keys;
+        long keys = observer.LatestAvailability.MayNeedChoiceOfData ? ping.Details.StoredKeys : ping.Keys;
         return new NodeStatus(
             name,
             role,
@@ -157,8 +206,8 @@ internal sealed class StatusReporter(
             ping.Applied,
             ping.Last,
             ping.HighestEpoch,
-            ping.Url,
-            ping.Version,
+            ping.Details.Url,
+            ping.Details.Version,
             ping.RequiresToken
         );
     }
@@ -174,7 +223,7 @@ internal sealed class StatusReporter(
     {
         List<string> warnings =
         [
-            .. context.Settings.Warnings(),
+            .. context.Services.Warnings(),
             .. quarantined.Select(static store => store.Warning),
             .. roleManager.Scrubber.Warnings,
         ];

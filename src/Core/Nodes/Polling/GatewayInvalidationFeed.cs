@@ -88,7 +88,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
         if (request.IsForPrimary && roleManager.Views.Active is { } view && view.Primary.Name != context.Self.Name)
         {
             TimeSpan timeout = wait + LimitToMaxWait(request.MaxAge);
-            return await context.CallAsync(view.Primary.Name, peer => peer.PollOnPrimaryAsync(request), timeout);
+            var reply = await context.CallAsync(view.Primary.Name, node => node.Primary.PollAsync(request), timeout);
+            return reply?.Value;
         }
 
         bool isUpToDate = DataAge is not null && HasAllChanges(request);

@@ -124,14 +124,14 @@ internal sealed class InvalidationPoller
                 report
             );
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(_context.Time);
-            InvalidationReply? reply = await _context.CallAsync(
+            Reply<InvalidationReply>? answer = await _context.CallAsync(
                 view.Primary.Name,
-                peer => peer.GetInvalidationsAsync(request),
+                node => node.Primary.GetInvalidationsAsync(request),
                 ReplyTimeout
             );
-            if (reply is not { Page: { } page })
+            if (answer is not { Value: { } reply })
             {
-                _locator.OnPrimaryFailed(view, reply?.View);
+                _locator.OnPrimaryFailed(view, answer?.Refusal?.View);
                 return false;
             }
 
@@ -150,8 +150,8 @@ internal sealed class InvalidationPoller
                 return await _roleManager.Replication.OnInvalidationsAsync(view, reply, sentAt);
             }
 
-            _roleManager.OnInvalidations(cacheState, page, sentAt);
-            if (page.IsComplete)
+            _roleManager.OnInvalidations(cacheState, reply.Page, sentAt);
+            if (reply.Page.IsComplete)
             {
                 return true;
             }

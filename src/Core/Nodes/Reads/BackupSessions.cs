@@ -23,11 +23,14 @@ internal sealed class BackupSessions(NodeContext context)
 
     private readonly Dictionary<Guid, Session> _openSessions = [];
 
-    public BackupStart Start()
+    public static Refusal NoMaster { get; } = Refusal.Unavailable("no in-sync master responds");
+
+    /// <summary>Returns the id of a new backup.</summary>
+    public Reply<Guid> Start()
     {
         if (_openSessions.Count >= MaxOpen)
         {
-            return new BackupStart(BackupOutcome.Busy, context.Name, Guid.Empty);
+            return Refusal.Busy("too many backups are running; try again later");
         }
 
         var session = new Session(RandomIds.Create(context.Random), context.Timestamp);
@@ -37,7 +40,7 @@ internal sealed class BackupSessions(NodeContext context)
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
         context.RunInBackground(WriteBackupToPipeAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
-        return new BackupStart(BackupOutcome.Started, context.Name, session.Id);
+        return session.Id;
     }
 
     /// <summary>

@@ -78,7 +78,7 @@ internal sealed class CachedReads(
     }
 
     /// <summary>Reads many keys. Strong reads are not supported.</summary>
-    public async ValueTask<MultiGetResult> GetManyAsync(MultiGetRequest query)
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query)
     {
         ReadResult[] results = FindMany(query);
         bool hasAll = results.All(static result => MultiGetResult.IsKnown(result));

@@ -19,7 +19,7 @@ internal sealed class KeyLister(NodeContext context, RoleManager roleManager, Lo
     public const int MaxPageKeys = 1 << 15;
 
     /// <summary>
-    /// Limits the pages that are built at the same time. Further requests get <see cref="KeysOutcome.Busy"/>.
+    /// Limits the pages that are built at the same time. Further requests are refused.
     /// </summary>
     public const int MaxConcurrent = 8;
 
@@ -36,15 +36,14 @@ internal sealed class KeyLister(NodeContext context, RoleManager roleManager, Lo
     private int _activePages; // any thread
 
     /// <summary>Returns the first keys, or those after <paramref name="after"/>.</summary>
-    public async Task<KeysResult> ReadAsync(string? after)
+    public async Task<Reply<KeysResult>> ReadAsync(string? after)
     {
         try
         {
             int activePages = Interlocked.Increment(ref _activePages);
             if (activePages > MaxConcurrent)
             {
-                string detail = $"this node is already building {MaxConcurrent} pages of keys";
-                return new KeysResult(KeysOutcome.Busy, Keys: [], Next: null, context.Name, detail);
+                return Refusal.Busy($"this node is already building {MaxConcurrent} pages of keys");
             }
 
             return await ReadPageAsync(after);
@@ -146,7 +145,7 @@ internal sealed class KeyLister(NodeContext context, RoleManager roleManager, Lo
         LocalKeysPage local = await context.Store.ScanLocalOnlyAsync(after, replicated.End, MaxPageBytes);
         var localOnly = new KeySlice(local.Keys, End: local.HasMore ? local.Keys[^1] : null);
         (string[] keys, string? next) = Merge(replicated, localOnly);
-        return new KeysResult(KeysOutcome.Page, keys, next, context.Name);
+        return new KeysResult(keys, next);
     }
 
     // Leaves out the entries that have expired by primaryClock. It is null if this node cannot estimate that clock.

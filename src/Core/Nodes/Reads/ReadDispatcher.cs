@@ -1,5 +1,6 @@
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -14,7 +15,7 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
 /// The first step of each read at a node. Answers from the node's own data if possible, on the caller's thread. Passes
-/// all other reads to <see cref="ReadPath"/> or <see cref="SnapshotPath"/>, on the node's scheduler. Thread-safe.
+/// all other reads to <see cref="ReadPath"/> or the primary. Thread-safe.
 /// </summary>
 internal sealed class ReadDispatcher(
     NodeContext context,
@@ -22,9 +23,8 @@ internal sealed class ReadDispatcher(
     ActiveRequests requests,
     LocalLookup localLookup,
     InvalidationPoller poller,
-    ClusterObserver observer,
     ReadPath readPath,
-    SnapshotPath snapshotPath,
+    SnapshotBatcher snapshots,
     MultiGet multiGet
 )
 {
@@ -62,19 +62,28 @@ internal sealed class ReadDispatcher(
                 return MultiGetResult.OfSnapshot(entries, Name, query.Keys.Length);
             }
 
-            SnapshotReply reply = await snapshotPath.ReadAsync(query.Keys).WaitAsync(cancellationToken);
-            return MultiGetResult.Of(reply, Name, query.Keys.Length, observer.LatestAvailability);
+            return MultiGetResult.Of(
+                await ReadSnapshotAsync(query.Keys).WaitAsync(cancellationToken),
+                query.Keys.Length
+            );
         }
 
-        ReadResult[] results = await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken);
+        ReadResult[] results = await ReadFirstAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken);
         return MultiGetResult.Of(results, Name, query.Keys.Length);
     }
 
-    /// <inheritdoc cref="Node.GetManyAsync"/>
-    public async ValueTask<ReadResult[]> GetManyForGatewayAsync(MultiGetRequest query)
+    /// <summary>Reads keys from one state of the primary, which may be this node.</summary>
+    public Task<Reply<Entry?[]>> ReadSnapshotAsync(string[] keys)
+    {
+        context.Instruments.ReadMissed(keys.Length);
+        return snapshots.ReadAsync(keys);
+    }
+
+    /// <inheritdoc cref="Node.ReadFirstAsync"/>
+    public async ValueTask<ReadResult[]> ReadFirstForGatewayAsync(MultiGetRequest query)
     {
         query = query with { Options = query.Options with { IncludesOrigin = true } };
-        ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
+        ReadResult[] results = await ReadFirstAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
         int count = MultiGetResult.CountThatFit(
             results.Select(static result => result.Entry),
             BatchLimits.MaxResponseBytes
@@ -132,7 +141,7 @@ internal sealed class ReadDispatcher(
 
     // Returns the results in the order of the keys, until the values reach maxValueBytes. Only the last result can be a
     // failure. If this node holds all keys, the read completes on the caller's thread.
-    private async ValueTask<ReadResult[]> GetManyAsync(
+    private async ValueTask<ReadResult[]> ReadFirstAsync(
         MultiGetRequest query,
         long maxValueBytes,
         CancellationToken cancellationToken
@@ -176,7 +185,7 @@ internal sealed class ReadDispatcher(
     }
 
     private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
-        multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.GetManyAsync(keys, query.Options));
+        multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.ReadFirstAsync(keys, query.Options));
 
     private ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {

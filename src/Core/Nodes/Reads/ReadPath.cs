@@ -91,7 +91,7 @@ internal sealed class ReadPath(
     /// Reads many keys. May return results for only the first few keys, but returns at least one. Asks the primary for
     /// all keys in one call. If the primary gives no result, uses an ordinary get for each of the first few keys.
     /// </summary>
-    public async Task<ReadResult[]> GetManyAsync(string[] keys, ReadOptions options)
+    public async Task<ReadResult[]> ReadFirstAsync(string[] keys, ReadOptions options)
     {
         if (await FetchManyFromPrimaryAsync(keys, options) is { Length: > 0 } fetched)
         {

@@ -1,5 +1,7 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Nodes.Reads;
@@ -16,26 +18,26 @@ internal sealed class SnapshotBatcher
     // each can hold MultiGetRequest.MaxValueBytes.
     private const int MaxUnsharedCalls = 4;
 
-    private readonly Func<string[], Task<SnapshotReply>> _read;
-    private readonly SnapshotReply _busy;
+    private readonly Func<string[], Task<Reply<Entry?[]>>> _read;
+    private readonly Reply<Entry?[]> _busy;
     private readonly ConcurrencyLimiter _unsharedCalls;
-    private readonly RequestBatcher<string[], SnapshotReply?> _batcher;
+    private readonly RequestBatcher<string[], Reply<Entry?[]>?> _batcher;
 
     /// <param name="read">Reads keys from one snapshot of the primary.</param>
     /// <param name="name">The name of this process.</param>
     /// <param name="timeout">The time for which <paramref name="read"/> tries to reach a primary.</param>
     /// <param name="time">The clock.</param>
-    public SnapshotBatcher(Func<string[], Task<SnapshotReply>> read, string name, TimeSpan timeout, TimeProvider time)
+    public SnapshotBatcher(Func<string[], Task<Reply<Entry?[]>>> read, string name, TimeSpan timeout, TimeProvider time)
     {
         _read = read;
-        _busy = SnapshotReply.WithoutEntries(SnapshotStatus.Busy, name);
+        _busy = new Reply<Entry?[]>(Value: null, Refusal.Busy(RefusalText.TooManySnapshots), name);
         _unsharedCalls = new ConcurrencyLimiter(MaxUnsharedCalls, MultiGet.MaxWaiting, timeout, time);
 
         // A batch may wait longer than one call takes. Otherwise a lost primary would look like too many reads.
-        _batcher = new RequestBatcher<string[], SnapshotReply?>(ReadBatchAsync, _busy, 2 * timeout, time);
+        _batcher = new RequestBatcher<string[], Reply<Entry?[]>?>(ReadBatchAsync, _busy, 2 * timeout, time);
     }
 
-    public async Task<SnapshotReply> ReadAsync(string[] keys)
+    public async Task<Reply<Entry?[]>> ReadAsync(string[] keys)
     {
         if (keys.Length <= MaxKeysToShare && await _batcher.SendAsync(keys) is { } shared)
         {
@@ -47,34 +49,34 @@ internal sealed class SnapshotBatcher
 
     // Each read is an array of keys. Returns the replies to the first reads; the others then make calls of their own.
     // A batch can need several calls. Its replies stay in memory until the last one, so their size is limited.
-    private async Task<SnapshotReply?[]> ReadBatchAsync(string[][] reads)
+    private async Task<Reply<Entry?[]>?[]> ReadBatchAsync(string[][] reads)
     {
         if (reads is [var onlyRead])
         {
             return [await _read(onlyRead)];
         }
 
-        var replies = new List<SnapshotReply?>(reads.Length);
+        var replies = new List<Reply<Entry?[]>?>(reads.Length);
         long replyBytes = 0;
         while (replies.Count < reads.Length && replyBytes < MultiGetRequest.MaxValueBytes)
         {
             string[][] waiting = reads[replies.Count..];
             string[][] sent = FirstThatFit(waiting, MultiGetRequest.MaxKeys);
-            SnapshotReply shared = await _read([.. sent.SelectMany(static keys => keys)]);
-            if (shared.Status is SnapshotStatus.Unknown or SnapshotStatus.Busy)
+            Reply<Entry?[]> shared = await _read([.. sent.SelectMany(static keys => keys)]);
+            if (shared.Refusal is { Code: not RefusalCode.ExpiryPending })
             {
                 replies.AddRange(Enumerable.Repeat(shared, waiting.Length));
                 break;
             }
 
-            string[][] answered = FirstThatFit(sent, shared.Entries.Length);
+            string[][] answered = FirstThatFit(sent, shared.Value?.Length ?? 0);
             replies.AddRange(Split(shared, answered));
             if (answered.Length < sent.Length)
             {
                 break; // large values have filled the reply, or keys have expired
             }
 
-            replyBytes += shared.Entries.Sum(static entry => (long)(entry?.SizeBytes ?? 0));
+            replyBytes += shared.Value!.Sum(static entry => (long)(entry?.SizeBytes ?? 0));
         }
 
         return [.. replies];
@@ -95,15 +97,15 @@ internal sealed class SnapshotBatcher
     }
 
     // Returns a reply for each read, with its part of the shared entries.
-    private static IEnumerable<SnapshotReply> Split(SnapshotReply shared, string[][] reads)
+    private static IEnumerable<Reply<Entry?[]>> Split(Reply<Entry?[]> shared, string[][] reads)
     {
         int start = 0;
         foreach (string[] keys in reads)
         {
-            Entry?[] entries = shared.Entries[start..(start + keys.Length)];
+            Entry?[] entries = shared.Value![start..(start + keys.Length)];
             yield return shared with
             {
-                Entries = entries,
+                Value = entries,
             };
             start += keys.Length;
         }

@@ -97,7 +97,7 @@ internal sealed class RepairSource(
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            if (await context.CallAsync(node, call) is { } answer)
+            if (await context.CallAsync(node, api => call(api.Peer)) is { } answer)
             {
                 return answer;
             }

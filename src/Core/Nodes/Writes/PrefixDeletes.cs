@@ -21,13 +21,17 @@ internal sealed class PrefixDeletes(
     PrimaryLocator locator,
     ClusterObserver observer,
     InvalidationPoller poller,
-    TimeSpan answerTimeout
+    PrimaryClient primaryClient
 )
 {
+    /// <summary>The result if the node has stopped. Thread-safe.</summary>
+    public PrefixDeleteResult WhenStopped =>
+        new(WriteOutcome.Unavailable, Deleted: 0, HasMore: true, Name, ActiveRequests.StoppedMessage);
+
     private string Name => context.Name;
 
     // A request that has deleted some keys ends this long after its start, and reports that more keys remain. The
-    // client continues with another request. A request that has deleted nothing yet goes on until answerTimeout.
+    // client continues with another request. A request that has deleted nothing yet goes on until WriteTimeout.
     private TimeSpan TimeoutAfterProgress => 2 * context.Settings.ReplyTimeout;
 
     public async Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request)
@@ -58,7 +62,7 @@ internal sealed class PrefixDeletes(
             resumeAfterKey = reply.Next;
             deletedThrough ??= reply.DeletedThrough;
             lastDeletePosition = reply.Last;
-            TimeSpan timeout = deletedCount > 0 ? TimeoutAfterProgress : answerTimeout;
+            TimeSpan timeout = deletedCount > 0 ? TimeoutAfterProgress : context.Settings.WriteTimeout;
             bool isTimeUp = context.TimeSince(started) >= timeout;
             if (resumeAfterKey is null || deletedCount >= request.Limit || isTimeUp)
             {
@@ -166,18 +170,12 @@ internal sealed class PrefixDeletes(
     // Returns null if the outcome is unknown.
     private async Task<PrefixDeleteReply?> TrySendAsync(MasterView view, PrefixDeleteRequest request)
     {
-        // The view may name this node as the primary before the node has taken the role. It would refuse its own call.
-        if (view.Primary == context.Self)
-        {
-            await roleManager.Views.AdoptAndWaitAsync(view);
-        }
-
         try
         {
             return await context.CallAsync(
                 view.Primary.Name,
-                peer => peer.DeletePrefixPageAsync(request),
-                answerTimeout
+                () => primaryClient.SendAsync(view, primary => primary.DeletePrefixPageAsync(request)),
+                context.Settings.WriteTimeout
             );
         }
         catch (OperationCanceledException)

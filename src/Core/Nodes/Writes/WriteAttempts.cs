@@ -4,10 +4,10 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Nodes.Writes;
 
 /// <summary>The rule by which nodes and gateways repeat a write after an unknown outcome. Not thread-safe.</summary>
-internal sealed class WriteAttempts(PrimaryRequest request)
+internal sealed class WriteAttempts(WriteRequest request)
 {
     /// <summary>The request for the next attempt.</summary>
-    public PrimaryRequest Next { get; private set; } = request;
+    public WriteRequest Next { get; private set; } = request;
 
     /// <summary>True if an earlier attempt may have been done.</summary>
     public bool IsInDoubt { get; private set; }

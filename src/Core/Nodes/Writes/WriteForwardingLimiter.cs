@@ -37,7 +37,7 @@ public sealed class WriteForwardingLimiter(
     /// Returns the size with which a request counts. A large command does not count, because it travels in chunks, and
     /// would keep other writes waiting for as long as it runs.
     /// </summary>
-    public static int BytesOf(PrimaryRequest request) =>
+    public static int BytesOf(WriteRequest request) =>
         request is CommandRequest { IsLarge: true } ? 0 : request.SizeBytes;
 
     /// <summary>Waits until a write of this size may be forwarded. Returns false if it is rejected.</summary>

@@ -12,29 +12,16 @@ using Diststore.Core.Replication.Primary;
 namespace Diststore.Core.Nodes.Writes;
 
 /// <summary>The put path: sends a write from the node that received it to the primary. Node scheduler only.</summary>
-/// <remarks>
-/// One write takes these steps:
-/// <list type="number">
-/// <item>This class finds the primary and sends it the write.</item>
-/// <item>The primary adds the write to its <see cref="WriteQueue"/>.</item>
-/// <item><see cref="WriteLoop"/> takes a batch from the queue, and <see cref="BatchPlanner"/> reads the state of the
-/// batch's keys.</item>
-/// <item><see cref="BatchBuilder"/> evaluates each write against that state and assigns versions.</item>
-/// <item>The loop persists the batch, while <see cref="PeerLink"/> sends it to the other master.</item>
-/// <item>When the batch is committed, the loop applies it and acknowledges the write.</item>
-/// </list>
-/// </remarks>
+/// <remarks>At the primary, the write goes on in <see cref="WriteLoop"/>.</remarks>
 internal sealed class WritePath(
     NodeContext context,
     RoleManager roleManager,
     PrimaryLocator locator,
+    PrimaryClient primaryClient,
     ClusterObserver observer
 )
 {
     private readonly WriteForwardingLimiter _limiter = new(2 * context.Settings.ReplyTimeout, context.Time);
-
-    /// <inheritdoc cref="NodeSettings.WriteTimeout"/>
-    public TimeSpan AnswerTimeout => context.Settings.WriteTimeout;
 
     private string Name => context.Name;
 
@@ -48,7 +35,7 @@ internal sealed class WritePath(
     /// Cancelled when the client no longer waits. There are then no further attempts, and the primary may drop the
     /// write. Otherwise this write could overwrite a later write of the same client.
     /// </param>
-    public async Task<WriteResult> WriteAsync(PrimaryRequest request, CancellationToken clientGone = default)
+    public async Task<WriteResult> WriteAsync(WriteRequest request, CancellationToken clientGone = default)
     {
         long sentAt = 0;
         var attempts = new WriteAttempts(request);
@@ -66,22 +53,14 @@ internal sealed class WritePath(
             lastReply = null; // this node is stopping or has failed
         }
 
-        if (lastReply is null)
-        {
-            WriteOutcome outcome = attempts.OutcomeAfter(WriteOutcome.Unavailable);
-            lastReply = new WriteReply(
-                outcome,
-                Version: default,
-                View: null,
-                observer.LatestAvailability.NoAnswerReason
-            );
-        }
-        else if (attempts.IsInDoubt)
-        {
-            lastReply = lastReply with { Status = attempts.OutcomeAfter(lastReply.Status) };
-        }
-
-        return await UpdateOwnDataAndGetResultAsync(request, lastReply, sentAt);
+        lastReply ??= WriteReply.Failed(
+            WriteOutcome.Unavailable,
+            view: null,
+            observer.LatestAvailability.NoAnswerReason
+        );
+        WriteResult result = lastReply.Result with { Outcome = attempts.OutcomeAfter(lastReply.Outcome), Node = Name };
+        await UpdateOwnDataAsync(request, result, sentAt);
+        return result;
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
         {
@@ -94,16 +73,12 @@ internal sealed class WritePath(
             }
 
             sentAt = context.Timestamp;
-            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, attempts.Next), clientGone);
+            WriteReply? reply = await SendAsync(view, new ForwardedWrite(view.Epoch, attempts.Next), clientGone);
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, repliedView: null);
-                reply = new WriteReply(
-                    WriteOutcome.Unknown,
-                    Version: default,
-                    roleManager.Views.Newest,
-                    observer.LatestAvailability.NoAnswerReason
-                );
+                string reason = observer.LatestAvailability.NoAnswerReason;
+                reply = WriteReply.Failed(WriteOutcome.Unknown, roleManager.Views.Newest, reason);
             }
 
             if (attempts.MayRepeat && IsUnknownWithNewPrimary(reply, view))
@@ -112,31 +87,29 @@ internal sealed class WritePath(
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 
-            return reply.Status == WriteOutcome.NotPrimary ? PrimaryAttempt<WriteReply>.Failed(reply.View) : reply;
+            return reply.Outcome == WriteOutcome.NotPrimary ? PrimaryAttempt<WriteReply>.Failed(reply.View) : reply;
         }
     }
 
     // A new primary counts only if it has the same timeline. On another timeline the idempotency record may be lost.
     private static bool IsUnknownWithNewPrimary(WriteReply reply, MasterView view) =>
-        reply.Status == WriteOutcome.Unknown
+        reply.Outcome == WriteOutcome.Unknown
         && reply.View?.Timeline == view.Timeline
         && reply.View.Primary != view.Primary;
 
     // Returns null if the outcome is unknown. A write for another node waits for _limiter, because forwarded writes
     // share a connection with replication.
-    private async Task<WriteReply?> SendAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
+    private async Task<WriteReply?> SendAsync(MasterView view, ForwardedWrite request, CancellationToken clientGone)
     {
-        bool isLarge = request.Request is CommandRequest { IsLarge: true };
-        TimeSpan timeout = isLarge ? CallTimeouts.LargeCommand : AnswerTimeout;
         if (view.Primary == context.Self)
         {
-            return await CallAsync(view, () => WriteAsPrimaryAsync(view, request, clientGone), timeout, clientGone);
+            return await CallAsync(view, request, clientGone);
         }
 
         int bytes = WriteForwardingLimiter.BytesOf(request.Request);
         if (!await _limiter.AcquireAsync(bytes))
         {
-            return new WriteReply(WriteOutcome.Busy, Version: default, view, WriteForwardingLimiter.RejectionMessage);
+            return WriteReply.Failed(WriteOutcome.Busy, view, WriteForwardingLimiter.RejectionMessage);
         }
 
         try
@@ -146,51 +119,45 @@ internal sealed class WritePath(
             // its whole timeout.
             if (roleManager.Views.Newest?.Primary != view.Primary)
             {
-                return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
+                return WriteReply.Failed(WriteOutcome.NotPrimary, roleManager.Views.Newest);
             }
 
-            return await CallAsync(view, ForwardAsync, timeout, clientGone);
+            return await CallAsync(view, request, clientGone);
         }
         finally
         {
             _limiter.Release(bytes);
         }
-
-        Task<WriteReply> ForwardAsync()
-        {
-            IPeer primary = context.Peer(view.Primary.Name);
-            return isLarge
-                ? context.Transport.CallInChunksAsync<WriteReply>(primary, request)
-                : primary.WriteOnPrimaryAsync(request, clientGone);
-        }
     }
 
     // Runs one attempt with a timeout. Returns null if the primary gave no reply, so that the outcome is unknown.
-    private async Task<WriteReply?> CallAsync(
-        MasterView view,
-        Func<Task<WriteReply>> write,
-        TimeSpan timeout,
-        CancellationToken clientGone
-    )
+    private async Task<WriteReply?> CallAsync(MasterView view, ForwardedWrite request, CancellationToken clientGone)
     {
         if (clientGone.IsCancellationRequested)
         {
-            return new WriteReply(WriteOutcome.Unavailable, Version: default, View: null, RefusalText.Abandoned);
+            return WriteReply.Failed(WriteOutcome.Unavailable, view: null, RefusalText.Abandoned);
         }
 
+        bool isLarge = request.Request is CommandRequest { IsLarge: true };
+        TimeSpan timeout = isLarge ? CallTimeouts.LargeCommand : context.Settings.WriteTimeout;
         try
         {
-            return await write().WaitAsync(timeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
+            Task<WriteReply> call = primaryClient.SendAsync(
+                view,
+                primary => primary.WriteAsync(request, clientGone),
+                isLarge ? request : null
+            );
+            return await call.WaitAsync(timeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
         }
         catch (NodeNotFoundException)
         {
             // The request was not sent.
-            return new WriteReply(WriteOutcome.NotPrimary, Version: default, View: null);
+            return WriteReply.Failed(WriteOutcome.NotPrimary, view: null);
         }
         catch (OperationCanceledException) when (clientGone.IsCancellationRequested)
         {
             // This is not a failure of the primary.
-            return new WriteReply(WriteOutcome.Unknown, Version: default, View: null, RefusalText.Abandoned);
+            return WriteReply.Failed(WriteOutcome.Unknown, view: null, RefusalText.Abandoned);
         }
         catch (Exception e)
         {
@@ -200,29 +167,9 @@ internal sealed class WritePath(
         }
     }
 
-    private async Task<WriteReply> WriteAsPrimaryAsync(
-        MasterView view,
-        WriteRequest request,
-        CancellationToken clientGone
-    )
-    {
-        await roleManager.Views.AdoptAndWaitAsync(view);
-        if (roleManager.Primary is { } primary)
-        {
-            return await primary.Writes.WriteAsync(request, clientGone);
-        }
-
-        return new WriteReply(WriteOutcome.NotPrimary, Version: default, roleManager.Views.Newest);
-    }
-
     // Updates this node's local cache or store, because the client's next read here must see the write.
-    private async Task<WriteResult> UpdateOwnDataAndGetResultAsync(
-        PrimaryRequest request,
-        WriteReply reply,
-        long sentAt
-    )
+    private async Task UpdateOwnDataAsync(WriteRequest request, WriteResult result, long sentAt)
     {
-        WriteResult result = ToResult(reply, Name);
         if (!roleManager.Role.IsInSyncMaster())
         {
             roleManager.LocalCache.OnWritten(request, result, context.TimeSince(sentAt));
@@ -236,23 +183,5 @@ internal sealed class WritePath(
             Task applied = roleManager.Replication.OnAcknowledgedAsync(result.Version);
             await applied.WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping).IgnoreFailure();
         }
-
-        return result;
     }
-
-    /// <summary>Converts the primary's reply to the result for the user.</summary>
-    public static WriteResult ToResult(WriteReply reply, string node) =>
-        new(
-            reply.Status,
-            reply.Version,
-            node,
-            reply.Detail,
-            reply.View?.Timeline ?? Guid.Empty,
-            reply.Results,
-            reply.Failed,
-            reply.IsReplay,
-            reply.Pipelines,
-            reply.Committed,
-            reply.View?.Primary.IncarnationId ?? Guid.Empty
-        );
 }

@@ -1,4 +1,5 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -19,6 +20,11 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     /// </summary>
     public static readonly TimeSpan ScanPause = TimeSpan.FromMilliseconds(50);
 
+    private static readonly Refusal Gone = new(
+        RefusalCode.Gone,
+        "the resume token is too old or belongs to another timeline; list the keys again"
+    );
+
     private readonly ChangeReader _reader = new(context);
     private readonly AsyncCondition _appliedOrEnded = new();
     private Task _pause = Task.CompletedTask; // the current pause
@@ -27,18 +33,18 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     /// Returns the latest change of each key that matches the filter and has changed after the resume token. Committed
     /// changes are never rolled back, so the primary need not be verified.
     /// </summary>
-    public async Task<WatchReply> WatchAsync(ChangesQuery query)
+    public async Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query)
     {
         if (!primary.IsReady)
         {
-            return NotPrimary();
+            return primary.NotPrimary;
         }
 
         // If the watcher has seen a higher epoch, this node may have been deposed.
         LogPosition latestSeen = query.Since.TimelineBound;
         if (latestSeen.Epoch > primary.View.Epoch && !await primary.IsViewStillStoredAsync())
         {
-            return NotPrimary();
+            return primary.NotPrimary;
         }
 
         if (latestSeen.Epoch > primary.View.Epoch)
@@ -53,14 +59,14 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         ResumeToken token = query.Since; // the log up to this resume token was scanned without a match
         while (true)
         {
-            WatchReply reply = await ScanAsync(token, query.Filter, GetRemaining);
-            if (reply.IsBusy && token != query.Since)
+            Reply<ChangesResult> reply = await ScanAsync(token, query.Filter, GetRemaining);
+            if (reply.Refusal?.Code == RefusalCode.Busy && token != query.Since)
             {
                 // Return the progress of the earlier scans, so that the watcher does not repeat them.
-                return Page(EmptyPage(token));
+                return EmptyPage(token);
             }
 
-            if (reply.Page is not { IsEmptyPage: true } page || GetRemaining() <= TimeSpan.Zero)
+            if (reply.Value is not { Count: 0 } page || GetRemaining() <= TimeSpan.Zero)
             {
                 return reply;
             }
@@ -84,10 +90,11 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     /// <summary>Wakes all waiting requests, because a batch was applied or the role has ended.</summary>
     public void Wake() => _appliedOrEnded.NotifyAll();
 
-    // The reply to a watcher that cannot resume from its resume token, and has to start again.
-    private static WatchReply Gone => new(Page: null, HasResumeTokenExpired: true, View: null);
-
-    private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
+    private async Task<Reply<ChangesResult>> ScanAsync(
+        ResumeToken since,
+        ChangeFilter filter,
+        Func<TimeSpan> getRemaining
+    )
     {
         while (!primary.HasEnded && context.State.Applied.Sequence <= since.Position.Sequence)
         {
@@ -101,7 +108,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         StoreState state = context.State;
         if (primary.HasEnded)
         {
-            return NotPrimary();
+            return primary.NotPrimary;
         }
 
         if (HasResumeTokenExpired(since, state))
@@ -111,24 +118,24 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
         if (since.Position.Sequence >= state.Applied.Sequence)
         {
-            return Page(EmptyPage(since));
+            return EmptyPage(since);
         }
 
         // HasEnded is checked after the scan, because the role may end during it, and another timeline may begin.
         ChangeScan? scan = await _reader.ScanAsync(since.Position.Sequence, filter);
         if (primary.HasEnded)
         {
-            return NotPrimary();
+            return primary.NotPrimary;
         }
 
         if (scan is null)
         {
-            return new WatchReply(Page: null, HasResumeTokenExpired: false, View: null, IsBusy: true);
+            return Refusal.Busy("the primary serves its maximum number of change readers; try again later");
         }
 
         // Checked again, because tombstones that the watcher needs may have been purged during the scan.
         bool mayMissTombstones = !since.IsStart && since.CompactionBound.Sequence < scan.CompactedThrough;
-        return mayMissTombstones ? Gone : Page(ResultOf(scan, since));
+        return mayMissTombstones ? Gone : ResultOf(scan, since);
     }
 
     // True if the watcher cannot continue from its position, for one of two reasons. Either since.TimelineBound, the
@@ -174,25 +181,12 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
         return _pause;
     }
 
-    private WatchReply NotPrimary() => new(Page: null, HasResumeTokenExpired: false, primary.NewestView);
+    private static ChangesResult EmptyPage(ResumeToken scanned) =>
+        new([], Through: scanned.Position, SnapshotThrough: scanned.SnapshotThrough, ReadAt: scanned.ReadAt);
 
-    private static WatchReply Page(ChangesResult page) => new(page, HasResumeTokenExpired: false, View: null);
-
-    private ChangesResult EmptyPage(ResumeToken scanned) =>
+    private static ChangesResult ResultOf(ChangeScan scan, ResumeToken since) =>
         new(
-            ChangesOutcome.Page,
-            [],
-            context.Name,
-            Through: scanned.Position,
-            SnapshotThrough: scanned.SnapshotThrough,
-            ReadAt: scanned.ReadAt
-        );
-
-    private ChangesResult ResultOf(ChangeScan scan, ResumeToken since) =>
-        new(
-            ChangesOutcome.Page,
             scan.Entries,
-            context.Name,
             Through: scan.ThroughPosition(since.Position),
             SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
             ReadAt: scan.ReadAt,

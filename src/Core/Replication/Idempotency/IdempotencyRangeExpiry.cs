@@ -90,6 +90,6 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     {
         string key = isShortLived ? SystemKeys.ShortIdempotencyExpiredThrough : SystemKeys.IdempotencyExpiredThrough;
         byte[] value = IntegerValue.Format(through);
-        return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(key, value))));
+        return primary.WriteScheduler.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(key, value))));
     }
 }

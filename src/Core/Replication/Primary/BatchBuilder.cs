@@ -180,7 +180,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         return new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines);
     }
 
-    private WriteEvaluation? RefusalIfRecordsAreFull(PrimaryRequest request) =>
+    private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request) =>
         request.IdempotencyToken is { } token && usage.Of(token).IsFull
             ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
             : null;

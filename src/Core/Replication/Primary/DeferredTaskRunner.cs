@@ -32,10 +32,10 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
             DateTimeOffset? dueThrough = kind == TaskKind.RequeuePop ? _requeueClock.Read() : context.UtcNow;
             if (primary.MayOrderWrites && dueThrough is { } due && await NextStepsAsync(kind, due) is { } steps)
             {
-                reply = await primary.Writes.EnqueueAsync(new WaitingWrite(steps));
+                reply = await primary.WriteScheduler.EnqueueAsync(new WaitingWrite(steps));
             }
 
-            if (reply?.Status != WriteOutcome.Done)
+            if (reply?.Outcome != WriteOutcome.Done)
             {
                 await context.DelayToNextPeriod(ExpirySweep.Period);
             }
@@ -47,14 +47,14 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
     /// trees or subtrees remain, the primary deletes as many pages as clients write. So no client makes garbage faster
     /// than it is deleted. If <paramref name="needsRoom"/> is true, all such pages are deleted first.
     /// </summary>
-    public async ValueTask<PrimaryRequest?> NextPageDeletionsAsync(bool needsRoom)
+    public async ValueTask<WriteRequest?> NextPageDeletionsAsync(bool needsRoom)
     {
         if (!needsRoom && _pageDebt < MaxPageDebt)
         {
             return null;
         }
 
-        PrimaryRequest? steps = await NextStepsAsync(TaskKind.DropTree, context.UtcNow)
+        WriteRequest? steps = await NextStepsAsync(TaskKind.DropTree, context.UtcNow)
             ?? await NextStepsAsync(TaskKind.DeleteSubtrees, context.UtcNow);
         if (steps is null)
         {
@@ -77,7 +77,7 @@ internal sealed class DeferredTaskRunner(NodeContext context, PrimaryRole primar
         }
     }
 
-    private async ValueTask<PrimaryRequest?> NextStepsAsync(TaskKind kind, DateTimeOffset dueThrough)
+    private async ValueTask<WriteRequest?> NextStepsAsync(TaskKind kind, DateTimeOffset dueThrough)
     {
         IReadOnlyList<EntryHeader> due = await context.Store.ReadExpiredAsync(dueThrough, MaxTasksPerRequest, kind);
         Command[] steps = [.. due.Select(task => new ResumeTask(kind, SystemKeys.TaskIdOf(task.Key)))];

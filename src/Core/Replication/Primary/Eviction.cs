@@ -55,9 +55,9 @@ internal sealed class Eviction(NodeContext context)
     }
 
     /// <summary>Counts the keys that a step has deleted.</summary>
-    public void OnDone(WriteReply reply)
+    public void OnDone(WriteResult step)
     {
-        int deleted = reply.Results?.Count(static result => result.Outcome == WriteOutcome.Deleted) ?? 0;
+        int deleted = step.Results?.Count(static result => result.Outcome == WriteOutcome.Deleted) ?? 0;
         EvictedKeys += deleted;
         context.Instruments.EntriesEvicted(deleted);
     }

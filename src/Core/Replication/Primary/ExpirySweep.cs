@@ -53,7 +53,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
             Operations: [],
             [.. keys.Select(static key => new KeyCondition(key, Always))]
         );
-        WriteReply reply = await primary.Writes.EnqueueAsync(new WaitingWrite(transaction));
-        return reply.Status == WriteOutcome.Done;
+        WriteReply reply = await primary.WriteScheduler.EnqueueAsync(new WaitingWrite(transaction));
+        return reply.Outcome == WriteOutcome.Done;
     }
 }

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -37,22 +38,22 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
     /// <summary>
     /// Answers a poll: records the node's report, and returns the changes since the node's last poll.
     /// </summary>
-    public async Task<InvalidationReply> HandleAsync(InvalidationRequest request)
+    public async Task<Reply<InvalidationReply>> HandleAsync(InvalidationRequest request)
     {
         OnReport(request.LocalEntries);
-        InvalidationReply reply = await ReadChangesAsync(request);
+        Reply<InvalidationReply> reply = await ReadChangesAsync(request);
 
         // The report is recorded again, because a new view with a new, empty directory may have begun during the read.
         // If the directory is still the same, it ignores the repeated report.
         OnReport(request.LocalEntries);
-        return reply with { Timestamp = _directory.Now };
+        return reply.IsRefused ? reply : reply.Value with { Timestamp = _directory.Now };
     }
 
-    private async Task<InvalidationReply> ReadChangesAsync(InvalidationRequest request)
+    private async Task<Reply<InvalidationReply>> ReadChangesAsync(InvalidationRequest request)
     {
         if (!IsForThisView())
         {
-            return Refused();
+            return primary.NotPrimary;
         }
 
         // The node adds the age in the reply to the age of its local cache. So the reply may be at most a third of the
@@ -60,7 +61,7 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
         bool isCurrent = await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3);
         if (!isCurrent || !IsForThisView())
         {
-            return Refused();
+            return primary.NotPrimary;
         }
 
         LogPosition? since = FindStart(request);
@@ -83,7 +84,9 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             }
         }
 
-        return primary.HasEnded ? Refused() : new InvalidationReply(primary.View, page, PrimaryClock: context.UtcNow);
+        return primary.HasEnded
+            ? primary.NotPrimary
+            : new InvalidationReply(primary.View, page, PrimaryClock: context.UtcNow);
 
         // IsMaster marks a poll of the secondary, which applies its log up to the position in the reply. That is safe
         // only if both masters are in the same view. Other nodes may poll from any view.
@@ -106,8 +109,6 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
 
         return primary.Log.Epochs.Contains(since, end) ? since : null;
     }
-
-    private InvalidationReply Refused() => new(primary.NewestView);
 
     private void OnReport(LocalEntriesReport? report)
     {

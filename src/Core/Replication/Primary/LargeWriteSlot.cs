@@ -22,26 +22,24 @@ internal sealed class LargeWriteSlot(NodeContext context)
     /// <summary>The time of all large writes so far, in which other writes were refused.</summary>
     public TimeSpan TotalTime => _beganAt is { } beganAt ? _finishedTime + context.TimeSince(beganAt) : _finishedTime;
 
-    /// <summary>Returns the reason to refuse an arriving write as busy, or null.</summary>
-    public string? ReasonToRefuse(WaitingWrite write)
-    {
-        if (Write is not null)
-        {
-            return RefusalText.LargeWriteRuns;
-        }
-
-        // A repeated request may only ask for the outcome of the write that has caused the pause.
-        bool mustWait = write.IsLarge && !write.Request.IsRepeat && HasEndedWithin(_pause);
-        return mustWait ? RefusalText.LargeMustWait : null;
-    }
+    /// <summary>
+    /// Returns whether a write must wait for the pause after the last large one. A repeated request need not, because it
+    /// may only ask for the outcome of the write that has caused the pause.
+    /// </summary>
+    public bool MustWait(WaitingWrite write) => write.IsLarge && !write.Request.IsRepeat && HasEndedWithin(_pause);
 
     /// <summary>Notes that the loop begins <see cref="Write"/>.</summary>
     public void Begin() => _beganAt = context.Timestamp;
 
     /// <summary>Frees the slot, and begins the pause in which only normal writes run.</summary>
-    public void Release()
+    public void ReleaseIfBegun()
     {
-        TimeSpan time = context.TimeSince(_beganAt!.Value);
+        if (_beganAt is not { } beganAt)
+        {
+            return;
+        }
+
+        TimeSpan time = context.TimeSince(beganAt);
         _finishedTime += time;
         _beganAt = null;
         WriteEvaluation? evaluation = Write!.Evaluation;

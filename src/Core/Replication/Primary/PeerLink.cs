@@ -83,10 +83,10 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         TimeSpan allowance = NextAllowance(batch);
         ReplicateReply? reply = await context.CallAsync(
             peer.Name,
-            transport =>
+            () =>
                 allowance > TimeSpan.Zero
-                    ? transport.CallInChunksAsync<ReplicateReply>(transport.Peer(peer.Name), request)
-                    : transport.Peer(peer.Name).ReplicateAsync(request),
+                    ? context.Transport.CallInChunksAsync<ReplicateReply>(context.Transport.Node(peer.Name), request)
+                    : context.Transport.Node(peer.Name).Replica.ReplicateAsync(request),
             context.Settings.ReplyTimeout + allowance
         );
         if (!owner.IsCurrent(this))

@@ -29,7 +29,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         keys.UsedBytes + _replyBytes >= Command.MaxBytes
         || (hasTimeLimit ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork);
 
-    private ICommandEngine Engine => context.Settings.Commands!;
+    private ICommandEngine Engine => context.Services.Commands!;
 
     /// <summary>Runs an evaluation on a snapshot of the store. Without a thread, the caller runs it.</summary>
     public static async Task RunOnAsync(

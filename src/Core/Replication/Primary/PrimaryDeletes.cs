@@ -75,18 +75,18 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
         }
 
         WriteReply[] replies = await Task.WhenAll(page.Headers.Select(DeleteKeyAsync));
-        int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
+        int deleted = replies.Count(static reply => reply.Outcome == WriteOutcome.Deleted);
         WriteReply? failure = Array.Find(replies, static reply =>
-            reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound)
+            reply.Outcome is not (WriteOutcome.Deleted or WriteOutcome.NotFound)
         );
         if (failure is not null)
         {
             // The reply repeats request.After, so that the caller tries the same page again.
-            return new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
+            return new PrefixDeleteReply(failure.Outcome, deleted, request.After, failure.View, failure.Result.Detail);
         }
 
         // The version of the newest tombstone, or the position of the scan if no key was deleted.
-        LogPosition lastPosition = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
+        LogPosition lastPosition = replies.Select(static reply => reply.Result.Version).Append(page.Applied).Max();
         return new PrefixDeleteReply(
             WriteOutcome.Done,
             deleted,
@@ -100,6 +100,6 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
     private Task<WriteReply> DeleteKeyAsync(EntryHeader header)
     {
         var delete = Transaction.Of(new Write(header.Key, Value: null));
-        return primary.Writes.EnqueueAsync(new WaitingWrite(delete, context.Instruments));
+        return primary.WriteScheduler.EnqueueAsync(new WaitingWrite(delete, context.Instruments));
     }
 }

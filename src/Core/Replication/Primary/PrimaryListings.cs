@@ -21,14 +21,13 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
     private int _activeWeight; // the pages in progress; one with values counts ValuesWeight times
 
-    /// <summary>Returns a page, or <see langword="null"/> if this node cannot verify that it is the primary.</summary>
-    public async Task<ListResult?> ListAsync(ListQuery query)
+    /// <summary>Returns a page.</summary>
+    public async Task<Reply<ListResult>> ListAsync(ListQuery query)
     {
         int weight = query.Fields == ListFields.Values ? ValuesWeight : 1;
         if (_activeWeight + weight > MaxPages)
         {
-            string detail = $"the primary is already building {MaxPages} pages of keys; try again later";
-            return ListResult.Unavailable(context.Name, detail, isBusy: true);
+            return Refusal.Busy($"the primary is already building {MaxPages} pages of keys; try again later");
         }
 
         _activeWeight += weight;
@@ -46,11 +45,11 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
             if (!isCurrent)
             {
-                return null;
+                return primary.NotPrimary;
             }
 
             ListResult page = await ReadPageAsync(query);
-            return primary.HasEnded ? null : page;
+            return primary.HasEnded ? primary.NotPrimary : page;
         }
         finally
         {
@@ -79,12 +78,12 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             primary.Eviction.EvictedKeys,
             primary.View.InSyncSet.Count(),
             [.. context.Settings.EvictableDatabases],
-            primary.Writes.EventFlags,
-            primary.Writes.ExpiredKeys,
-            Math.Max(primary.Writes.PeakBytes, state.LiveBytes),
+            primary.Evaluator.EventFlags,
+            primary.Evaluator.ExpiredKeys,
+            Math.Max(primary.Evaluator.PeakBytes, state.LiveBytes),
             primary.View.Timeline
         );
-        return new ListResult(IsAvailable: true, Keys: [], Next: null, state.Applied, context.Name, Totals: totals);
+        return new ListResult(Keys: [], Next: null, state.Applied, Totals: totals);
     }
 
     private async Task<ListResult> ListKeysAsync(ListQuery query)
@@ -156,6 +155,5 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     private static ListedKey ToListedKey(EntryHeader header, byte[]? value = null) =>
         new(header.Key, header.Version, header.ValueBytes, header.Format, header.ExpiresAt, value);
 
-    private ListResult ToListResult(HeaderPage page, ListedKey[] keys) =>
-        new(IsAvailable: true, keys, page.Next, page.Applied, context.Name);
+    private static ListResult ToListResult(HeaderPage page, ListedKey[] keys) => new(keys, page.Next, page.Applied);
 }

@@ -1,4 +1,5 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Storage;
@@ -23,9 +24,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
     // For all pipelines of a coalesced request.
     private const int MaxWorkInMemory = 8 * KeySpace.CheapWork;
 
-    private static readonly QueryResult Busy = new(Pipelines: null, "too many slow reads are waiting; try again");
-
-    private static readonly QueryResult LargeMustWait = new(Pipelines: null, RefusalText.LargeMustWait);
+    private static readonly Refusal Busy = Refusal.Busy("too many slow reads are waiting; try again");
 
     // It gets several queries at once, so that it need not wait for the node's scheduler between them.
     private readonly Level _quick = new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16);
@@ -40,12 +39,12 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
 
     private TimeSpan MaxTime => 2.75 * context.Settings.ReplyTimeout;
 
-    /// <summary>Returns null if this node cannot verify that it is the primary.</summary>
-    public async Task<QueryResult?> RunAsync(CommandRequest request)
+    /// <summary>Returns the results of the first pipelines.</summary>
+    public async Task<Reply<PipelineResult[]>> RunAsync(CommandRequest request)
     {
         if (request.IsLarge && _largeLevel is null)
         {
-            return new QueryResult(Pipelines: null, RefusalText.LargeIsOff, IsTooLarge: true);
+            return new Refusal(RefusalCode.TooLarge, RefusalText.LargeIsOff);
         }
 
         // Later rounds keep the time of the first one. Otherwise they could meet newly expired keys again and again.
@@ -54,7 +53,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
         {
             if (!await primary.Verifier.VerifyForReadAsync())
             {
-                return null;
+                return primary.NotPrimary;
             }
 
             Evaluation? evaluation = request.IsLarge
@@ -64,24 +63,24 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
             // After the end of the role, a sync may have overwritten the store during the evaluation.
             if (primary.HasEnded)
             {
-                return null;
+                return primary.NotPrimary;
             }
 
             if (evaluation is null)
             {
-                return request.IsLarge ? LargeMustWait : Busy;
+                return request.IsLarge ? Refusal.Busy(RefusalText.LargeMustWait) : Busy;
             }
 
             if (evaluation.Keys.ExpiredKeys is [])
             {
-                return new QueryResult(evaluation.Results);
+                return evaluation.Results;
             }
 
             now = evaluation.Keys.Now;
             await primary.Expiry.ExpireAsync(evaluation.Keys.ExpiredKeys.Take(Command.MaxKeys));
         }
 
-        return new QueryResult(Pipelines: null, RefusalText.ExpiryPending);
+        return new Refusal(RefusalCode.ExpiryPending, RefusalText.ExpiryPending);
     }
 
     private bool IsSlow(CommandRequest request) => request.ExpectedCost > _quick.Time;
@@ -171,7 +170,7 @@ internal sealed class PrimaryQueries(NodeContext context, PrimaryRole primary)
     {
         public TimeSpan Time => time;
 
-        public ICommandThread? Thread { get; } = context.Settings.NewQueryThread?.Invoke();
+        public ICommandThread? Thread { get; } = context.Services.NewQueryThread?.Invoke();
 
         public ConcurrencyLimiter Queue { get; } =
             new(maxConcurrent, MaxWaiting, context.Settings.ReplyTimeout, context.Time);

@@ -1,6 +1,8 @@
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
@@ -26,8 +28,6 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         context.Settings.ReplyTimeout,
         context.Time
     );
-
-    private string Name => context.Name;
 
     /// <summary>
     /// Returns a reply for each key, with the key's entry or with "not found". A reply that does not fit into the
@@ -80,10 +80,10 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     /// Verifies that this node is the primary, and then reads many keys from one snapshot of the store. Expiry is
     /// judged at one time for all keys. If entries have expired, writes their tombstones and reads again.
     /// </summary>
-    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) =>
+    public Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query) =>
         _snapshotLimiter.RunAsync(
             () => ReadSnapshotInRoundsAsync(query),
-            () => SnapshotReply.WithoutEntries(SnapshotStatus.Busy, Name)
+            static () => Refusal.Busy(RefusalText.TooManySnapshots)
         );
 
     /// <summary>
@@ -131,20 +131,20 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     // list of the nodes with local-only entries.
     private static bool MayUseReadLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
 
-    private async Task<SnapshotReply> ReadSnapshotInRoundsAsync(MultiGetRequest query)
+    private async Task<Reply<Entry?[]>> ReadSnapshotInRoundsAsync(MultiGetRequest query)
     {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
             if (!await primary.Verifier.VerifyForReadAsync() || primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);
+                return primary.NotPrimary;
             }
 
             long maxBytes = query.EntryBytesFor(MultiGetRequest.MaxValueBytes);
             IReadOnlyList<Entry?> stored = await context.Store.ReadOptimisticSnapshotAsync(query.Keys, maxBytes);
             if (primary.HasEnded)
             {
-                return SnapshotReply.WithoutEntries(SnapshotStatus.Unknown, Name, primary.NewestView);
+                return primary.NotPrimary;
             }
 
             DateTimeOffset now = context.UtcNow;
@@ -152,13 +152,13 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             if (TryMakeSnapshot(entries, now))
             {
                 int fitting = MultiGetResult.CountThatFit(entries, MultiGetRequest.MaxValueBytes);
-                return new SnapshotReply(SnapshotStatus.Read, entries[..fitting], Name);
+                return entries[..fitting];
             }
 
             await primary.Expiry.ExpireAsync(query.Keys);
         }
 
-        return SnapshotReply.WithoutEntries(SnapshotStatus.WritesPending, Name);
+        return new Refusal(RefusalCode.ExpiryPending, RefusalText.ExpiryPending);
     }
 
     private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests)

@@ -34,6 +34,8 @@ internal sealed class PrimaryRole
         _onApplied = onApplied;
         View = view;
         Log = new LogTail(context.State);
+        WriteScheduler = new WriteScheduler(context, this);
+        Evaluator = new BatchEvaluator(context, this);
         Writes = new WriteLoop(context, this, roleManager.ReadLease, OnApplied);
         Broker = new PubSubBroker(context, roleManager.Backlog, this);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
@@ -52,6 +54,10 @@ internal sealed class PrimaryRole
 
     /// <summary>The newest batches of the replicated log, in memory. The last one may not be committed yet.</summary>
     public LogTail Log { get; }
+
+    public WriteScheduler WriteScheduler { get; }
+
+    public BatchEvaluator Evaluator { get; }
 
     public WriteLoop Writes { get; }
 
@@ -90,6 +96,9 @@ internal sealed class PrimaryRole
     /// Refusals carry it, so that the sender can find the current primary.
     /// </summary>
     public MasterView? NewestView => _roleManager.Views.Newest;
+
+    /// <summary>The refusal of a request that this node cannot answer as the primary now.</summary>
+    public Refusal NotPrimary => Refusal.NotPrimary(NewestView);
 
     /// <summary>True if the role has ended. It never resumes.</summary>
     public bool HasEnded { get; private set; }
@@ -153,7 +162,8 @@ internal sealed class PrimaryRole
 
     /// <summary>The reasons why this primary cannot acknowledge writes now.</summary>
     public PrimaryProblems Problems =>
-        Writes.Problems
+        Evaluator.Problems
+        | ProblemIf(Writes.IsStalled, PrimaryProblems.Stalled)
         | ProblemIf(HasStoreFailed, PrimaryProblems.DiskFailed)
         | ProblemIf(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
         | ProblemIf(IsInTransition, PrimaryProblems.Changing)
@@ -215,15 +225,14 @@ internal sealed class PrimaryRole
     /// Returns whether the log of this primary contains the position in the request. Batches that this node has not
     /// applied yet count too, because another master may have applied them already.
     /// </summary>
-    public LogReply FindInLog(LogRequest request)
+    public Reply<LogPresence> FindInLog(LogRequest request)
     {
         if (!IsReady || request.View.Epoch != View.Epoch || View.IsSplitBrain)
         {
-            return new LogReply(LogPresence.Unknown, NewestView);
+            return NotPrimary;
         }
 
-        LogPresence presence = Log.Epochs.Find(request.Applied, Log.Last);
-        return new LogReply(presence, View: null);
+        return Log.Epochs.Find(request.Applied, Log.Last);
     }
 
     /// <summary>

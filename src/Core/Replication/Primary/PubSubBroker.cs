@@ -1,4 +1,5 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 
@@ -7,7 +8,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>
 /// Serves the <see cref="MessageBacklog"/> to the processes that have subscribers. Each process polls with the log
 /// position that it has reached, so it can continue at any primary whose backlog covers that position. A process gets
-/// every message once, or the outcome <see cref="MessageOutcome.Gap"/>. Node scheduler only.
+/// every message once, or a refusal with <see cref="RefusalCode.Gone"/>. Node scheduler only.
 /// </summary>
 /// <remarks>
 /// The broker keeps a <em>session</em> for each process that polls. Delivery does not depend on it. Sessions only let
@@ -25,7 +26,10 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
     public static readonly TimeSpan MaxDrainTime = 1.4 * MaxSilence;
 
     private static readonly TimeSpan PollWait = MaxSilence / 2;
-    private static readonly MessageReply Gap = new(MessageOutcome.Gap);
+    private static readonly Refusal Gap = new(
+        RefusalCode.Gone,
+        "the primary no longer has the messages that follow, or never had them"
+    );
 
     private readonly Dictionary<Guid, Session> _sessions = [];
     private readonly AsyncCondition _messagesAdded = new();
@@ -45,8 +49,6 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
 
     /// <summary>True if publishers must wait for sessions.</summary>
     public bool MayHaveSessions => _sessions.Count > 0 || AwaitsSessions;
-
-    private MessageReply Unavailable => new(MessageOutcome.Unavailable, View: primary.NewestView);
 
     /// <summary>Begins to serve. Called when the primary has applied the whole log that it took over.</summary>
     public void Start()
@@ -91,12 +93,12 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
     }
 
     /// <summary>Handles a request of any process.</summary>
-    public async Task<MessageReply> HandleAsync(MessageRequest request)
+    public async Task<Reply<MessageReply>> HandleAsync(MessageRequest request)
     {
         // A position of a later epoch shows that this node was deposed.
         if (!primary.IsReady || request.Position?.Epoch > primary.View.Epoch)
         {
-            return Unavailable;
+            return primary.NotPrimary;
         }
 
         switch (request.Kind)
@@ -106,17 +108,17 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
             case MessageRequestKind.Leave:
                 _sessions.Remove(request.Session);
                 CloseSilentSessions();
-                return new MessageReply(MessageOutcome.Done);
+                return new MessageReply();
             default:
                 return await PollAsync(request);
         }
     }
 
-    private async Task<MessageReply> DrainAsync(MessageRequest request)
+    private async Task<Reply<MessageReply>> DrainAsync(MessageRequest request)
     {
         if (request.Position is not { } position || backlog.Messages.Find(position) is not { } publication)
         {
-            return new MessageReply(MessageOutcome.Done);
+            return new MessageReply();
         }
 
         long began = context.Timestamp;
@@ -134,19 +136,19 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
 
             if (primary.HasEnded)
             {
-                return Unavailable;
+                return primary.NotPrimary;
             }
         }
 
-        return new MessageReply(MessageOutcome.Done, Receivers: publication.Receivers?.ToArray());
+        return new MessageReply(Receivers: publication.Receivers?.ToArray());
     }
 
-    private async Task<MessageReply> PollAsync(MessageRequest request)
+    private async Task<Reply<MessageReply>> PollAsync(MessageRequest request)
     {
         // Otherwise a new subscriber could get messages from before its subscription.
         if (request.IsUrgent && !await primary.Verifier.VerifyForReadAsync())
         {
-            return Unavailable;
+            return primary.NotPrimary;
         }
 
         Guid timeline = request.Position is null ? primary.View.Timeline : request.Timeline;
@@ -163,7 +165,7 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
             // A primary that is cut off must refuse, so that the process looks for the next one.
             if (!await primary.Verifier.IsCurrentAsync(MaxSilence))
             {
-                return Unavailable;
+                return primary.NotPrimary;
             }
 
             if (!request.IsUrgent && !backlog.HasMessagesAfter(position, request.WantsEvents))
@@ -173,7 +175,7 @@ internal sealed class PubSubBroker(NodeContext context, MessageBacklog backlog, 
             }
 
             // If the backlog has changed meanwhile, the next poll decides whether there is a gap.
-            return Covers(timeline, position) ? backlog.Read(position, request.WantsEvents) : Unavailable;
+            return Covers(timeline, position) ? backlog.Read(position, request.WantsEvents) : primary.NotPrimary;
         }
         finally
         {

@@ -15,6 +15,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     // The maximum size of one page of a sync.
     private const int SyncPageBytes = 1 << 20;
 
+    private static readonly Refusal Compacted = new(RefusalCode.Gone, "tombstones that the learner needs were purged");
+
     private PeerLink? _link; // set while batches are sent
     private long _attempt; // number of the learner's current sync attempt
 
@@ -106,8 +108,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         PeerLink? link = _link;
         var request = new ConfirmRequest(view, peer);
-        MasterReply? reply = await context.CallAsync(peer.Name, transport =>
-            transport.Peer(peer.Name).ConfirmEpochAsync(request)
+        MasterReply? reply = await context.CallAsync(peer.Name, () =>
+            context.Transport.Node(peer.Name).Replica.ConfirmEpochAsync(request)
         );
         if (reply is { Granted: true })
         {
@@ -119,11 +121,11 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     /// <summary>Starts or restarts a learner's sync.</summary>
-    public SyncStartReply StartSync(SyncStartRequest request)
+    public Reply<SyncKind> StartSync(SyncStartRequest request)
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncStartReply(SyncKind.Refused, primary.NewestView);
+            return primary.NotPrimary;
         }
 
         if (State is ReplicaState.Admitting or ReplicaState.Dropping)
@@ -131,7 +133,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             // The registry may be adding the learner to the in-sync set. In a new sync, the learner could drop data
             // that it has acknowledged.
             OnLost(_link!, "it started over while it was being added to the in-sync set");
-            return new SyncStartReply(SyncKind.Refused, primary.NewestView);
+            return primary.NotPrimary;
         }
 
         TransitionTo(ReplicaState.Syncing);
@@ -146,19 +148,19 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         if (needsOnlyChanges)
         {
             KeepTombstonesAfter = request.SyncedThrough.Sequence;
-            return new SyncStartReply(SyncKind.Changes, View);
+            return SyncKind.Changes;
         }
 
         KeepTombstonesAfter = state.Applied.Sequence;
-        return new SyncStartReply(SyncKind.Full, View);
+        return SyncKind.Full;
     }
 
     /// <summary>Reads a page of a full sync, in key order.</summary>
-    public async Task<SyncPageReply> ReadPageAsync(SyncPageRequest request)
+    public async Task<Reply<KeyPage>> ReadPageAsync(SyncPageRequest request)
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncPageReply(Page: null, primary.NewestView);
+            return primary.NotPrimary;
         }
 
         // After the last page, the learner pulls all changes since the first page was read, so their tombstones must be
@@ -166,29 +168,26 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         // applied sequence at which the first page was read.
         KeepTombstonesAfter = request.After is null ? context.State.Applied.Sequence : request.FirstSequence;
         var scan = new KeyScan(request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
-        KeyPage page = await context.Store.ScanAsync(scan);
-        return new SyncPageReply(page, View: null);
+        return await context.Store.ScanAsync(scan);
     }
 
-    public async Task<SyncChangesReply> ReadChangesAsync(SyncChangesRequest request)
+    public async Task<Reply<ChangePage>> ReadChangesAsync(SyncChangesRequest request)
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncChangesReply(Page: null, IsCompacted: false, primary.NewestView);
+            return primary.NotPrimary;
         }
 
         if (request.Since < context.State.CompactedThrough)
         {
-            return new SyncChangesReply(Page: null, IsCompacted: true, View: null);
+            return Compacted;
         }
 
         KeepTombstonesAfter = request.Since;
         ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
 
         // Checked again, because tombstones may have been purged during the read.
-        return request.Since < page.CompactedThrough
-            ? new SyncChangesReply(Page: null, IsCompacted: true, View: null)
-            : new SyncChangesReply(page, IsCompacted: false, View: null);
+        return request.Since < page.CompactedThrough ? Compacted : page;
     }
 
     /// <summary>
@@ -196,7 +195,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// Once the learner has persisted the log up to its present end, <see cref="AdmitIfCaughtUp"/> asks the registry to
     /// add the learner to the in-sync set.
     /// </summary>
-    public MasterReply StartStream(StreamRequest request)
+    public Reply<bool> StartStream(StreamRequest request)
     {
         bool canStream =
             IsLearnerOfThisView(request.View, request.From)
@@ -206,7 +205,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             && primary.Log.Covers(request.Applied.Sequence);
         if (!canStream)
         {
-            return new MasterReply(Granted: false, primary.NewestView);
+            return primary.NotPrimary;
         }
 
         TransitionTo(ReplicaState.Streaming);
@@ -216,15 +215,19 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         KeepTombstonesAfter = long.MaxValue;
         _link.StartAt(request.Applied.Sequence);
         AdmitIfCaughtUp();
-        return new MasterReply(Granted: true, View: null);
+        return true;
     }
 
-    /// <summary>True if batches are still sent to the learner.</summary>
-    public bool IsStreamingTo(StreamRequest request) =>
-        !primary.HasEnded
-        && request.View.Epoch == View.Epoch
-        && _link?.Peer == request.From
-        && request.Attempt == _attempt;
+    /// <inheritdoc cref="ISyncSource.CheckStreamAsync"/>
+    public Reply<bool> CheckStream(StreamRequest request)
+    {
+        bool isStreaming =
+            !primary.HasEnded
+            && request.View.Epoch == View.Epoch
+            && _link?.Peer == request.From
+            && request.Attempt == _attempt;
+        return isStreaming ? true : primary.NotPrimary;
+    }
 
     /// <summary>True if the link is still the one in use, and the primary role has not ended.</summary>
     public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
@@ -333,8 +336,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     private async Task ReconcileLogAsync(PeerLink link, MasterView view)
     {
         var request = new ReconcileLogRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
-        ReplicateReply? reply = await context.CallAsync(link.Peer.Name, transport =>
-            transport.Peer(link.Peer.Name).ReconcileLogAsync(request)
+        ReplicateReply? reply = await context.CallAsync(link.Peer.Name, () =>
+            context.Transport.Node(link.Peer.Name).Replica.ReconcileLogAsync(request)
         );
         if (!IsCurrent(link))
         {

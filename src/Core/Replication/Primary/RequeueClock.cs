@@ -25,7 +25,7 @@ internal sealed class RequeueClock(NodeContext context, PrimaryRole primary)
     /// <summary>Returns the time through which unacked pops are due; null if none is. Call it once a second.</summary>
     public DateTimeOffset? Read()
     {
-        TimeSpan largeWriteTime = primary.Writes.Large.TotalTime;
+        TimeSpan largeWriteTime = primary.WriteScheduler.Large.TotalTime;
         TimeSpan step = context.TimeSince(_readAt) - (largeWriteTime - _largeWriteTime);
         _readAt = context.Timestamp;
         _largeWriteTime = largeWriteTime;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 
@@ -8,12 +9,12 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>A write that waits at the primary, and the task for its reply.</summary>
 /// <param name="request">The write.</param>
 /// <param name="instruments">The metrics in which the outcome is counted; null for the primary's own work.</param>
-internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? instruments = null)
+internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instruments = null)
 {
     // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
     private readonly TaskCompletionSource<WriteReply> _reply = new();
 
-    public PrimaryRequest Request => request;
+    public WriteRequest Request => request;
 
     /// <summary>The time that the evaluation will probably take, if that is long; otherwise zero.</summary>
     public TimeSpan ExpectedTime { get; set; } = (request as CommandRequest)?.ExpectedCost ?? TimeSpan.Zero;
@@ -63,22 +64,31 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     }
 
     /// <summary>Replies with the evaluated outcome, unless a reply was sent.</summary>
-    public void AnswerAsEvaluated(MasterView? view, CommittedPosition committed)
+    public void AnswerAsEvaluated(MasterView view, CommittedPosition committed)
     {
         WriteEvaluation evaluation = Evaluation!;
-        Answer(
-            new WriteReply(
-                evaluation.Status,
-                evaluation.IsSuccess ? evaluation.Version : default,
-                view,
-                evaluation.Detail,
-                evaluation.Results,
-                evaluation.Failed,
-                evaluation.IsReplay,
-                evaluation.Pipelines,
-                committed
-            )
+        var result = new WriteResult(
+            evaluation.Status,
+            evaluation.IsSuccess ? evaluation.Version : default,
+            Node: "",
+            evaluation.Detail,
+            view.Timeline,
+            evaluation.Results,
+            evaluation.Failed,
+            evaluation.IsReplay,
+            evaluation.Pipelines,
+            committed,
+            view.Primary.IncarnationId
         );
+        Answer(new WriteReply(result));
+    }
+
+    /// <summary>Refuses a write that is not in the log, because a large command runs.</summary>
+    public Task<WriteReply> RefuseForLargeWrite(MasterView view)
+    {
+        WriteReply busy = WriteReply.Failed(WriteOutcome.Busy, view, RefusalText.LargeWriteRuns);
+        Answer(busy with { Result = busy.Result with { IsBehindLargeWrite = true } });
+        return Reply;
     }
 
     /// <summary>
@@ -88,13 +98,13 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
     {
         bool isInLog = Evaluation is { Wrote: true };
-        Answer(new WriteReply(isInLog ? WriteOutcome.Unknown : outcome, Version: default, view, detail));
+        Answer(WriteReply.Failed(isInLog ? WriteOutcome.Unknown : outcome, view, detail));
         return Reply;
     }
 
     // The key of the idempotency record comes last. A large command reads its keys on demand, because a million keys
     // would hold up the node's scheduler.
-    private static List<string> KeysOf(PrimaryRequest request)
+    private static List<string> KeysOf(WriteRequest request)
     {
         List<string> keys = request is CommandRequest { IsLarge: true } ? [] : request.ListKeys();
         if (request.IdempotencyToken is { } token)
@@ -109,7 +119,7 @@ internal sealed class WaitingWrite(PrimaryRequest request, NodeInstruments? inst
     {
         if (_reply.TrySetResult(reply))
         {
-            instruments?.WriteAnswered(reply.Status);
+            instruments?.WriteAnswered(reply.Outcome);
         }
     }
 }

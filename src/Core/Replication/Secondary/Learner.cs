@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -82,24 +84,24 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         StoreState state = context.State;
         _attempt++;
         var request = new SyncStartRequest(view, context.Self, state.Timeline, state.SyncPosition, _attempt);
-        SyncStartReply? reply = await CallPrimaryAsync(primary => primary.StartSyncAsync(request));
-        if (reply is null || reply.Kind == SyncKind.Refused)
+        Reply<SyncKind>? reply = await CallPrimaryAsync(primary => primary.StartSyncAsync(request));
+        if (!Accept(reply))
         {
-            roleManager.Views.Adopt(reply?.View);
             return null;
         }
 
-        _isFullSync = reply.Kind == SyncKind.Full;
+        SyncKind kind = reply.Value;
+        _isFullSync = kind == SyncKind.Full;
 
         // Nothing has failed here. OnFailure only tells whether this kind of sync has not been logged yet.
-        bool shouldLog = _syncStarts.OnFailure($"{reply.Kind}");
+        bool shouldLog = _syncStarts.OnFailure($"{kind}");
         if (shouldLog)
         {
-            context.Log.Syncing(view.Primary, reply.Kind, state.SyncPosition);
-            context.Events.Syncing(view.Primary.Name, reply.Kind);
+            context.Log.Syncing(view.Primary, kind, state.SyncPosition);
+            context.Events.Syncing(view.Primary.Name, kind);
         }
 
-        if (!ShouldContinue || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.Timeline))
+        if (!ShouldContinue || !await context.Store.StartSyncAsync(view.Epoch, kind, view.Timeline))
         {
             return null;
         }
@@ -122,13 +124,12 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     // The next page is requested while the store writes the current one.
     private async Task<long?> PullPagesAsync()
     {
-        Task<SyncPageReply?> request = RequestPageAsync(context.State.Cursor);
+        Task<Reply<KeyPage>?> request = RequestPageAsync(context.State.Cursor);
         while (ShouldContinue)
         {
-            SyncPageReply? reply = await request;
-            if (reply?.Page is not { } page)
+            Reply<KeyPage>? reply = await request;
+            if (!Accept(reply) || reply.Value is not { } page)
             {
-                roleManager.Views.Adopt(reply?.View);
                 return null;
             }
 
@@ -176,10 +177,10 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private async Task<bool> PullChangesAsync(long since)
     {
         _changesThrough = since;
-        Task<SyncChangesReply?> request = RequestChangesAsync(since);
+        Task<Reply<ChangePage>?> request = RequestChangesAsync(since);
         while (ShouldContinue)
         {
-            SyncChangesReply? reply = await request;
+            Reply<ChangePage>? reply = await request;
             if (reply is null)
             {
                 // The reply was lost or late. Repeat only this page, not the whole sync.
@@ -188,7 +189,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 continue;
             }
 
-            if (reply.IsCompacted)
+            if (reply.Refusal?.Code == RefusalCode.Gone)
             {
                 // The primary has purged tombstones that this node has not received, so only a full sync helps.
                 // Starting a full sync in the store now makes the next attempt a full sync.
@@ -196,9 +197,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return false;
             }
 
-            if (reply.Page is not { } page)
+            if (!Accept(reply) || reply.Value is not { } page)
             {
-                roleManager.Views.Adopt(reply.View);
                 return false;
             }
 
@@ -236,10 +236,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         // ReplicationHandler refuses batches while IsStreaming is false.
         IsStreaming = true;
         var request = new StreamRequest(view, context.Self, applied, _attempt);
-        MasterReply? reply = await CallPrimaryAsync(primary => primary.StartStreamAsync(request));
-        if (reply is not { Granted: true })
+        if (!Accept(await CallPrimaryAsync(primary => primary.StartStreamAsync(request))))
         {
-            roleManager.Views.Adopt(reply?.View);
             return;
         }
 
@@ -254,25 +252,31 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return;
             }
 
-            MasterReply? check = await CallPrimaryAsync(primary => primary.CheckStreamAsync(request));
-            if (check is { Granted: false })
+            Reply<bool>? check = await CallPrimaryAsync(primary => primary.CheckStreamAsync(request));
+            if (check is not null && !Accept(check))
             {
-                roleManager.Views.Adopt(check.View);
                 return;
             }
         }
     }
 
-    private Task<SyncPageReply?> RequestPageAsync(SyncCursor? cursor)
+    private Task<Reply<KeyPage>?> RequestPageAsync(SyncCursor? cursor)
     {
         var request = new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0);
         return CallPrimaryAsync(primary => primary.ReadPageAsync(request));
     }
 
-    private Task<SyncChangesReply?> RequestChangesAsync(long since) =>
+    private Task<Reply<ChangePage>?> RequestChangesAsync(long since) =>
         CallPrimaryAsync(primary => primary.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
 
     // Calls the primary without a relay, because a learner that the primary cannot reach must not join the in-sync set.
-    private Task<T?> CallPrimaryAsync<T>(Func<IPeer, Task<T>> call)
-        where T : class => context.CallAsync(view.Primary.Name, transport => call(transport.Peer(view.Primary.Name)));
+    private Task<Reply<T>?> CallPrimaryAsync<T>(Func<ISyncSource, Task<Reply<T>>> call) =>
+        context.CallAsync(view.Primary.Name, () => call(context.Transport.Node(view.Primary.Name).SyncSource));
+
+    // Returns whether the primary has answered with a value. Adopts the view of a refusal.
+    private bool Accept<T>([NotNullWhen(true)] Reply<T>? reply)
+    {
+        roleManager.Views.Adopt(reply?.Refusal?.View);
+        return reply is { IsRefused: false };
+    }
 }

@@ -24,7 +24,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || !AcceptsBatches())
         {
-            return Refusal();
+            return Refuse();
         }
 
         // A request without a batch only brings the committed position. The reply repeats that position as persisted.
@@ -47,7 +47,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         ValueTask<AppendResult> append = context.Store.AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
         AppendResult result = await append;
-        return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refusal();
+        return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refuse();
     }
 
     /// <summary>
@@ -57,11 +57,11 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || roleManager.Role != NodeRole.Secondary)
         {
-            return Refusal();
+            return Refuse();
         }
 
         bool isEpochCurrent = await context.Store.ReconcileLogAsync(request.View.Epoch, request.Epochs, request.End);
-        return isEpochCurrent ? new ReplicateReply(context.State.Last) : Refusal();
+        return isEpochCurrent ? new ReplicateReply(context.State.Last) : Refuse();
     }
 
     /// <summary>
@@ -102,12 +102,12 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         FreshnessTimestamp pollSentAt
     )
     {
-        if (reply.View?.Epoch != view.Epoch)
+        if (reply.View.Epoch != view.Epoch)
         {
             return false;
         }
 
-        LogPosition committed = reply.Page!.Through;
+        LogPosition committed = reply.Page.Through;
         await ApplyAsync(view, committed);
         bool isCurrent = roleManager.Views.IsActiveIn(view) && context.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
@@ -183,5 +183,5 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         roleManager.Scrubber.Compare(digest, state);
     }
 
-    private ReplicateReply Refusal() => new(Persisted: null, roleManager.Views.Newest);
+    private ReplicateReply Refuse() => new(Persisted: null, roleManager.Views.Newest);
 }

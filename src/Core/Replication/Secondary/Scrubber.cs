@@ -121,7 +121,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             context.Log.Differs(view.Primary.Name, ownDigest.Position);
             context.Events.Differs(view.Primary.Name);
             RequestPass();
-            context.RunInBackground(context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync()));
+            context.RunInBackground(context.CallAsync(view.Primary.Name, static node => node.Peer.ScrubAsync()));
         }
     }
 
@@ -214,7 +214,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
                 continue;
             }
 
-            PingReply? reply = await context.CallAsync(master.Name, static peer => peer.PingAsync(write: false));
+            PingReply? reply = await context.CallAsync(master.Name, static node => node.Peer.PingAsync(write: false));
             if (reply is null || reply.Id != master || reply.IsLeaving)
             {
                 continue;

@@ -38,9 +38,16 @@ internal sealed partial class ChangeFeed(
         }
     }
 
-    private FeedPage Format(ChangesResult result, ResumeToken position, ChangeFormat format)
+    private FeedPage Format(Reply<ChangesResult> reply, ResumeToken position, ChangeFormat format)
     {
         var text = new ChunkedBuffer();
+        if (reply.IsRefused)
+        {
+            text.Write(reply.Refusal.Code == RefusalCode.Gone ? format.Gone.Span : []);
+            return new FeedPage(reply.Refusal, reply.Node, text, position, IsEmpty: false);
+        }
+
+        ChangesResult result = reply.Value;
         for (int i = 0; i < result.Count; i++)
         {
             // If the filter omits values, the result has Headers instead of Entries.
@@ -55,17 +62,13 @@ internal sealed partial class ChangeFeed(
             format.Write(text, header, result.Headers is null ? result.Entries[i].Value : null, position);
         }
 
-        if (result.Outcome == ChangesOutcome.Gone)
-        {
-            text.Write(format.Gone.Span);
-        }
-        else if (result.Through > position.Position)
+        if (result.Through > position.Position)
         {
             // The log was scanned further than the last change of the page.
             position = result.TokenAt(result.Through);
         }
 
-        return new FeedPage(result with { Entries = [], Headers = null }, text, position, result.IsEmptyPage);
+        return new FeedPage(Refusal: null, reply.Node, text, position, IsEmpty: result.Count == 0);
     }
 
     [LoggerMessage(1002, LogLevel.Error, "Skipped the change {Version} because it is not newer than {Position}.")]

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Responses;
@@ -38,11 +39,11 @@ internal sealed class ChangeStream(
     public ChangeFormat Format { get; } = ChangeFormat.Of(context.Request);
 
     /// <summary>Reads the first page, without waiting for a change. Its outcome decides the status code.</summary>
-    public async Task<ChangesResult> StartAsync(CancellationToken cancellationToken)
+    public async Task<FeedPage> StartAsync(CancellationToken cancellationToken)
     {
         FeedPage page = await ReadAsync(TimeSpan.Zero).WaitAsync(cancellationToken);
         KeepIfFits(page);
-        return page.Result;
+        return page;
     }
 
     /// <summary>
@@ -57,7 +58,7 @@ internal sealed class ChangeStream(
         long lastSuccessAt = time.GetTimestamp();
         while (true)
         {
-            bool isGone = _page?.Result.Outcome == ChangesOutcome.Gone;
+            bool isGone = _page?.Refusal?.Code == RefusalCode.Gone;
             bool isEmpty = _page is { IsEmpty: true };
             bool hasMoved = _page is not null && _page.Next != _position;
             await SendAsync();

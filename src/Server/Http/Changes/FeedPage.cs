@@ -1,14 +1,16 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Responses;
 
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>The result of one read of changes, which several streams can share.</summary>
-/// <param name="Result">The outcome of the read, without its changes.</param>
+/// <param name="Refusal">The refusal of the read, or null.</param>
+/// <param name="Node">The node that has answered.</param>
 /// <param name="Text">The formatted changes.</param>
 /// <param name="Next">The position of a stream that has sent this page.</param>
 /// <param name="IsEmpty">True if the read has succeeded and found no change.</param>
-internal sealed record FeedPage(ChangesResult Result, ChunkedBuffer Text, ResumeToken Next, bool IsEmpty)
+internal sealed record FeedPage(Refusal? Refusal, string Node, ChunkedBuffer Text, ResumeToken Next, bool IsEmpty)
 {
     /// <summary>
     /// Returns the bytes that a stream reserves to send this page. They include its garbage, as far as the largest page

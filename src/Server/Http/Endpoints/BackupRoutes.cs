@@ -24,13 +24,10 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 
         // This call gets no cancellation token. After a cancellation, the master could have started a backup whose id
         // never arrives here. Without the id, EndBackupAsync could not end that backup.
-        BackupStart start = await nodes.StartBackupAsync();
-        if (start.Outcome != BackupOutcome.Started)
+        Reply<Guid> start = await nodes.StartBackupAsync();
+        if (start.IsRefused)
         {
-            bool isBusy = start.Outcome == BackupOutcome.Busy;
-            string type = isBusy ? ProblemType.Busy : ProblemType.ReadUnavailable;
-            string detail = isBusy ? "too many backups are running; try again later" : "no in-sync master responds";
-            await ResponseWriter.WriteUnavailableAsync(context, type, detail, start.Node);
+            await Problems.WriteAsync(context, ApiProblem.OfRead(start.Refusal, start.Node));
             return;
         }
 
@@ -45,18 +42,18 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
         }
         finally
         {
-            await nodes.EndBackupAsync(start.Node, start.Id);
+            await nodes.EndBackupAsync(start.Node, start.Value);
         }
     }
 
     // Returns whether the whole backup was sent.
-    private async Task<bool> StreamAsync(HttpContext context, BackupStart start)
+    private async Task<bool> StreamAsync(HttpContext context, Reply<Guid> start)
     {
         context.Response.ContentType = "application/octet-stream";
         ResponseWriter.SetSandboxHeaders(context.Response.Headers);
         context.Response.Headers.ContentDisposition = "attachment; filename=\"diststore.backup\"";
         NodeHeaders.Set(context.Response.Headers, start.Node);
-        while (await nodes.ReadBackupAsync(start.Node, start.Id, context.RequestAborted) is { } part)
+        while (await nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted) is { } part)
         {
             byte[]? bytes = part.Bytes;
             if (bytes is null)

@@ -192,10 +192,10 @@ internal sealed class ChangeRoutes(
             lifetime.ApplicationStopping
         );
         var stream = new ChangeStream(context, since, filter, _feed, scheduler, options, time);
-        ChangesResult first = await stream.StartAsync(ended.Token);
-        if (ToProblem(first) is { } problem)
+        FeedPage first = await stream.StartAsync(ended.Token);
+        if (first.Refusal is { } refusal)
         {
-            await Problems.WriteAsync(context, problem);
+            await Problems.WriteAsync(context, ApiProblem.OfRead(refusal, first.Node));
             return;
         }
 
@@ -219,33 +219,10 @@ internal sealed class ChangeRoutes(
     // reports. If no primary responds, the stream ends when a read finds no further change.
     private async Task<LogPosition> GetEndAsync(CancellationToken cancellationToken)
     {
-        ListResult listing = await diststore.ListAsync(
+        Reply<ListResult> listing = await diststore.ListAsync(
             new ListQuery(Prefix: "", After: null, Limit: 1),
             cancellationToken
         );
-        return listing.IsAvailable ? listing.Position : new LogPosition(long.MaxValue, long.MaxValue);
+        return listing.Value?.Position ?? new LogPosition(long.MaxValue, long.MaxValue);
     }
-
-    // Returns null if the read has succeeded.
-    private static ApiProblem? ToProblem(ChangesResult result) =>
-        result.Outcome switch
-        {
-            ChangesOutcome.Gone => new ApiProblem(
-                StatusCodes.Status410Gone,
-                ProblemType.Gone,
-                result.Detail ?? "the position is too old or belongs to another timeline; list the keys again",
-                Node: result.Node
-            ),
-            ChangesOutcome.Unavailable => ApiProblem.Unavailable(
-                ProblemType.ReadUnavailable,
-                result.Detail ?? "no primary responds",
-                result.Node
-            ),
-            ChangesOutcome.Busy => ApiProblem.Unavailable(
-                ProblemType.Busy,
-                result.Detail ?? "too many reads of changes are running",
-                result.Node
-            ),
-            _ => null,
-        };
 }

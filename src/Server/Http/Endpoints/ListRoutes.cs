@@ -116,17 +116,16 @@ internal sealed class ListRoutes(IDiststore diststore)
 
     private async Task ListAsync(HttpContext context, ListQuery query)
     {
-        ListResult page = await diststore.ListAsync(query, context.RequestAborted);
-        if (!page.IsAvailable)
+        Reply<ListResult> reply = await diststore.ListAsync(query, context.RequestAborted);
+        if (reply.IsRefused)
         {
-            string type = page.IsBusy ? ProblemType.Busy : ProblemType.ReadUnavailable;
-            string detail = page.Detail ?? "no master can list keys now";
-            await ResponseWriter.WriteUnavailableAsync(context, type, detail, page.Node);
+            await Problems.WriteAsync(context, ApiProblem.OfRead(reply.Refusal, reply.Node));
             return;
         }
 
+        ListResult page = reply.Value;
         byte[] body = query.Fields == ListFields.Count ? CountJson(page) : KeysJson(page, query.Fields);
-        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, page.Node);
+        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, reply.Node);
     }
 
     private static byte[] CountJson(ListResult page) =>

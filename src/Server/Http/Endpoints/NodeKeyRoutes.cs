@@ -102,18 +102,23 @@ internal sealed class NodeKeyRoutes(
     )
     {
         string? prefix = RequestAccess.PrefixOf(context);
-        KeysResult page = await ReadWithRetriesAsync(start, prefix, cancellationToken);
-        if (page.Outcome != KeysOutcome.Page)
+        Reply<KeysResult> reply = await ReadWithRetriesAsync(start, prefix, cancellationToken);
+        if (reply.IsRefused)
         {
             // If the response has started, Problems.WriteAsync aborts the connection.
-            await Problems.WriteAsync(context, ToProblem(page, start.Node));
+            bool isUnknownNode = reply.Refusal.Code == RefusalCode.UnknownNode;
+            await Problems.WriteAsync(
+                context,
+                isUnknownNode ? ApiProblem.UnknownNode(start.Node) : ApiProblem.OfRead(reply.Refusal)
+            );
             return null;
         }
 
+        KeysResult page = prefix is null ? reply.Value : KeepKeysWithPrefix(reply.Value, prefix);
         bool isFirstPage = start.After is null;
         if (isFirstPage)
         {
-            ResponseWriter.SetStreamHeaders(context, KnownHeaders.PlainText!, page.Node);
+            ResponseWriter.SetStreamHeaders(context, KnownHeaders.PlainText!, reply.Node);
             if (context.Request.IsHead())
             {
                 return null;
@@ -126,27 +131,15 @@ internal sealed class NodeKeyRoutes(
             Encoding.UTF8.GetBytes(Line(key), lines);
         }
 
-        PageStart? next = page.Next is null ? null : new PageStart(page.Node, page.Next);
+        PageStart? next = page.Next is null ? null : new PageStart(reply.Node, page.Next);
         await lines.SendAsync(context.Response.BodyWriter);
         return next;
-    }
-
-    private ApiProblem ToProblem(KeysResult failed, string? node)
-    {
-        if (failed.Outcome == KeysOutcome.UnknownNode)
-        {
-            return ApiProblem.UnknownNode(node);
-        }
-
-        string type = failed.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.ReadUnavailable;
-        string? reason = failed.Detail ?? nodes.NotReadyReason;
-        return ApiProblem.Unavailable(type, reason ?? "the node does not respond");
     }
 
     // Reads a page. After the first page, retries while the node is busy. The response has then started, so a failed
     // read would abort the connection. Without retries, new listings that make the node busy could break the listings
     // that are under way.
-    private async ValueTask<KeysResult> ReadWithRetriesAsync(
+    private async ValueTask<Reply<KeysResult>> ReadWithRetriesAsync(
         PageStart start,
         string? prefix,
         CancellationToken cancellationToken
@@ -155,9 +148,9 @@ internal sealed class NodeKeyRoutes(
         long started = time.GetTimestamp();
         while (true)
         {
-            KeysResult page = await ReadAsync(start.Node, start.After, prefix, cancellationToken);
+            Reply<KeysResult> page = await ReadAsync(start.Node, start.After, prefix, cancellationToken);
             bool mayRetry = start.After is not null && time.GetElapsedTime(started) < options.NodeListingRetryTime;
-            if (page.Outcome != KeysOutcome.Busy || !mayRetry)
+            if (page.Refusal?.Code != RefusalCode.Busy || !mayRetry)
             {
                 return page;
             }
@@ -166,10 +159,8 @@ internal sealed class NodeKeyRoutes(
         }
     }
 
-    // Reads a page. "prefix" is the key prefix to which the request's access token is limited, or null. If there is a
-    // prefix, the page has only keys that begin with the prefix, and its Next is null once no such key can follow. A
-    // page may be empty although more keys follow.
-    private async ValueTask<KeysResult> ReadAsync(
+    // Reads a page. The first one begins at the prefix of the request's access token, if that has one.
+    private async ValueTask<Reply<KeysResult>> ReadAsync(
         string? node,
         string? after,
         string? prefix,
@@ -182,11 +173,10 @@ internal sealed class NodeKeyRoutes(
         }
 
         // WaitAsync is needed because a call to another node can ignore the cancellation token.
-        Task<KeysResult> read = nodes.GetKeysAsync(node, after, cancellationToken).AsTask();
-        KeysResult page = await read.WaitAsync(cancellationToken);
-        return prefix is null ? page : KeepKeysWithPrefix(page, prefix);
+        return await nodes.GetKeysAsync(node, after, cancellationToken).AsTask().WaitAsync(cancellationToken);
     }
 
+    // The page may be empty although more keys follow. Its Next is null once no key with the prefix can follow.
     private static KeysResult KeepKeysWithPrefix(KeysResult page, string prefix)
     {
         string[] keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal));

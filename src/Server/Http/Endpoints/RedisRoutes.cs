@@ -36,12 +36,12 @@ internal sealed class RedisRoutes(IDiststore diststore)
         }
 
         Command[] pipeline = [new ReadElements(key, offset, limit)];
-        QueryResult answer = await diststore.QueryAsync(
+        Reply<PipelineResult[]> answer = await diststore.QueryAsync(
             new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone)
         );
-        if (answer.Pipelines is not [{ Results: [var result] }])
+        if (answer.Value is not [{ Results: [var result] }])
         {
-            await UnavailableAsync(context, answer.Detail);
+            await UnavailableAsync(context, answer.Refusal?.Text);
         }
         else if (ProblemOf(result) is { } refusal)
         {
@@ -61,10 +61,10 @@ internal sealed class RedisRoutes(IDiststore diststore)
             return;
         }
 
-        ListResult page = await diststore.ListAsync(ListQuery.OfTotals, context.RequestAborted);
-        if (page.Totals is not { } totals)
+        Reply<ListResult> page = await diststore.ListAsync(ListQuery.OfTotals, context.RequestAborted);
+        if (page.Value?.Totals is not { } totals)
         {
-            await UnavailableAsync(context, page.Detail);
+            await UnavailableAsync(context, page.Refusal?.Text);
             return;
         }
 

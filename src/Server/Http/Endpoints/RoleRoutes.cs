@@ -91,7 +91,7 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterStats stats, ICluste
     )
     {
         RoleResult result = await change;
-        if (result.Outcome != RoleOutcome.Done)
+        if (!result.IsDone)
         {
             await Problems.WriteAsync(context, ToProblem(result, node));
             return;
@@ -103,19 +103,15 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterStats stats, ICluste
     }
 
     private static ApiProblem ToProblem(RoleResult result, string? node) =>
-        result.Outcome switch
+        result.Refusal switch
         {
-            RoleOutcome.Refused => new ApiProblem(
+            null => ApiProblem.Unavailable(ProblemType.OutcomeUnknown, result.Doubt!, result.Node),
+            { Code: RefusalCode.UnknownNode } => ApiProblem.UnknownNode(node),
+            var refusal => new ApiProblem(
                 StatusCodes.Status409Conflict,
                 ProblemType.Conflict,
-                result.Detail ?? "this is not allowed now",
+                refusal.Text,
                 Node: result.Node
-            ),
-            RoleOutcome.UnknownNode => ApiProblem.UnknownNode(node),
-            _ => ApiProblem.Unavailable(
-                ProblemType.OutcomeUnknown,
-                result.Detail ?? "no response arrived; check the state of the cluster",
-                result.Node
             ),
         };
 }

@@ -24,7 +24,7 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
     /// returns the refusal "position expired" to the client. Otherwise uses a recent position that this process knows,
     /// and after such a refusal sends the write again with a newer position.
     /// </summary>
-    public ValueTask<WriteResult> WriteAsync(HttpContext context, PrimaryRequest transaction)
+    public ValueTask<WriteResult> WriteAsync(HttpContext context, WriteRequest transaction)
     {
         if (transaction.IdempotencyToken is null)
         {
@@ -47,7 +47,7 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
     }
 
     private async ValueTask<WriteResult> WriteWithOwnPositionAsync(
-        PrimaryRequest transaction,
+        WriteRequest transaction,
         CancellationToken cancellationToken
     )
     {

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
@@ -121,6 +122,15 @@ internal sealed record ApiProblem(
             $"the range is outside the value, which has {size} bytes",
             Size: size
         );
+
+    /// <summary>Returns the problem of a read that was refused.</summary>
+    public static ApiProblem OfRead(Refusal refusal, string? node = null) =>
+        refusal.Code switch
+        {
+            RefusalCode.Gone => new(StatusCodes.Status410Gone, ProblemType.Gone, refusal.Text, Node: node),
+            RefusalCode.Busy => Unavailable(ProblemType.Busy, refusal.Text, node),
+            _ => Unavailable(ProblemType.ReadUnavailable, refusal.Text, node),
+        };
 
     public static ApiProblem UnknownNode(string? name) =>
         new(StatusCodes.Status404NotFound, ProblemType.NoSuchNode, $"there is no live node named {name}");

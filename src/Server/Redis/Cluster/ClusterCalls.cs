@@ -17,8 +17,7 @@ internal sealed class ClusterCalls
 
     private static readonly ReadResult UnansweredRead = new(ReadOutcome.Unavailable, Entry: null, Node: "");
     private static readonly MultiGetResult UnansweredReads = MultiGetResult.Failed(UnansweredRead);
-    private static readonly ListResult UnansweredListing = ListResult.Unavailable(node: "", detail: null);
-    private static readonly MessageReply UnansweredMessage = new(MessageOutcome.Unavailable);
+    private static readonly Refusal Unanswered = Refusal.Unavailable(NoAnswer);
 
     private volatile StrongBox<long>? _stoppingSince; // a timestamp
 
@@ -100,7 +99,7 @@ internal sealed class ClusterCalls
     /// Reads as many of the keys as fit into one result, at least one. A strong read takes all entries from the same
     /// state of the store.
     /// </summary>
-    public async ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong, IWaitingClient client)
+    public async ValueTask<MultiGetResult> ReadManyAsync(string[] keys, bool isStrong, IWaitingClient client)
     {
         // A strong read never uses the local cache. NoStore also keeps the read from filling it.
         var request = new MultiGetRequest(keys, new ReadOptions(IsStrong: isStrong, NoStore: isStrong));
@@ -123,25 +122,12 @@ internal sealed class ClusterCalls
         return MultiGetResult.Failed(UnansweredRead with { Detail = wait.Reason });
     }
 
-    /// <summary>Lists a page of keys.</summary>
+    /// <summary>Lists a page of keys. Throws <c>CommandException</c> if the wait ends first.</summary>
     public async ValueTask<ListResult> ListAsync(ListQuery query, IWaitingClient client)
     {
         CommandWait wait = BeginRead(client);
-        while (await wait.BeginAttemptAsync())
-        {
-            ListResult page = await wait.ResultOfAsync(Store.ListAsync(query), UnansweredListing);
-            if (page.IsAvailable)
-            {
-                return page;
-            }
-
-            wait.OnFailed(page.Detail);
-        }
-
-        return UnansweredListing with
-        {
-            Detail = wait.Reason,
-        };
+        return await RepeatAsync(wait, () => Store.ListAsync(query))
+            ?? throw Failure.NothingDone(wait.Reason).ToException();
     }
 
     /// <summary>
@@ -150,16 +136,23 @@ internal sealed class ClusterCalls
     public async Task<int[]?> DrainAsync(LogPosition publishedAt)
     {
         var drain = new MessageRequest(MessageRequestKind.Drain, Position: publishedAt);
-        CommandWait wait = BeginRead(client: null);
+        MessageReply? reply = await RepeatAsync(BeginRead(client: null), () => Bus.CallBrokerAsync(drain));
+        return reply?.Receivers;
+    }
+
+    // Returns null if the wait ends first.
+    private static async ValueTask<T?> RepeatAsync<T>(CommandWait wait, Func<ValueTask<Reply<T>>> call)
+        where T : class
+    {
         while (await wait.BeginAttemptAsync())
         {
-            MessageReply reply = await wait.ResultOfAsync(Bus.CallBrokerAsync(drain), UnansweredMessage);
-            if (reply.Outcome == MessageOutcome.Done)
+            Reply<T> reply = await wait.ResultOfAsync(call(), Unanswered);
+            if (!reply.IsRefused)
             {
-                return reply.Receivers;
+                return reply.Value;
             }
 
-            wait.OnFailed(reason: null);
+            wait.OnFailed(reply.Refusal.Text);
         }
 
         return null;
@@ -184,7 +177,7 @@ internal sealed class ClusterCalls
 
     private async Task<ProbeFailure?> ProbeAsync()
     {
-        QueryResult result = await Store.QueryAsync(new CommandRequest(Pipelines: []));
-        return result.Pipelines is null ? new ProbeFailure(result.Detail) : null;
+        Reply<PipelineResult[]> reply = await Store.QueryAsync(new CommandRequest(Pipelines: []));
+        return reply.IsRefused ? new ProbeFailure(reply.Refusal.Text) : null;
     }
 }

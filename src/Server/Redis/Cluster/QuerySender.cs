@@ -1,4 +1,5 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Redis.Cluster;
@@ -10,7 +11,7 @@ internal sealed class QuerySender
     // refuses a query that would wait for long.
     private const int MaxSlowQueries = 2;
 
-    private static readonly QueryResult Unanswered = new(Pipelines: null);
+    private static readonly Refusal Unanswered = Refusal.Unavailable(ClusterCalls.NoAnswer);
 
     private readonly ClusterCalls _cluster;
     private readonly int _maxValueBytes;
@@ -97,9 +98,12 @@ internal sealed class QuerySender
         };
         return await wait.ResultOfAsync(_cluster.Store.QueryAsync(request), Unanswered) switch
         {
-            { Pipelines: { } results } => new RequestOutcome(results),
-            { IsTooLarge: true } refused => new RequestOutcome(Results: [], new Failure($"ERR {refused.Detail}")),
-            var refused => RequestOutcome.Refused(refused.Detail),
+            { Value: { } results } => new RequestOutcome(results),
+            { Refusal: { Code: RefusalCode.TooLarge } refusal } => new RequestOutcome(
+                Results: [],
+                new Failure($"ERR {refusal.Text}")
+            ),
+            var refused => RequestOutcome.Refused(refused.Refusal!.Text),
         };
     }
 }

@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Redis.Cluster;
@@ -14,6 +15,9 @@ internal sealed record RequestOutcome(PipelineResult[] Results, Failure? Failure
 
     /// <summary>After an unknown outcome, completes when the request can no longer take effect.</summary>
     public Task? Fencing { get; init; }
+
+    /// <inheritdoc cref="WriteResult.IsBehindLargeWrite"/>
+    public bool IsBehindLargeWrite { get; init; }
 
     /// <summary>
     /// If the request was fenced at another primary than the one that may have begun it, the time since it was sent.

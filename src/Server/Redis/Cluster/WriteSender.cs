@@ -114,7 +114,7 @@ internal sealed class WriteSender
                 wait.OnFailed(outcome.Refusal ?? RefusalText.BacklogFull, isLarge);
             }
 
-            if (isLarge && outcome.Refusal == RefusalText.LargeWriteRuns)
+            if (isLarge && outcome.IsBehindLargeWrite)
             {
                 return default;
             }
@@ -193,7 +193,7 @@ internal sealed class WriteSender
             { Pipelines: { } results } => Accept(request, results),
             { Outcome: WriteOutcome.PositionExpired } => new RequestOutcome(Results: []),
             { Outcome: WriteOutcome.TooLarge } => new RequestOutcome(Results: [], new Failure($"ERR {result.Detail}")),
-            _ => RequestOutcome.Refused(result.Detail),
+            _ => RequestOutcome.Refused(result.Detail) with { IsBehindLargeWrite = result.IsBehindLargeWrite },
         };
     }
 
@@ -208,7 +208,7 @@ internal sealed class WriteSender
     // the first attempt, by which the primary tells whether the idempotency record may have expired.
     private async Task<WriteResult> FenceAsync(CommandRequest request)
     {
-        PrimaryRequest fence = request.AfterUnknownOutcome();
+        WriteRequest fence = request.AfterUnknownOutcome();
         while (!_cluster.HasStopped)
         {
             WriteResult result = await _cluster.Store.WriteAsync(fence);

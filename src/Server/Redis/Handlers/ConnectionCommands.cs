@@ -211,7 +211,7 @@ internal static class ConnectionCommands
             !session.IsListening && !session.IsRedirectTarget,
             "ERR MONITOR needs a connection without subscriptions and invalidations"
         );
-        CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        session.BecomeSubscriber();
         session.StartMonitor();
         reply.Ok();
     }

@@ -114,7 +114,6 @@ internal sealed partial class FlushCommand(Session session, int? database)
         while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
         {
             ListResult page = await Cluster.ListAsync(query, session.Pipelines);
-            CommandContext.RequireNoError(page.IsAvailable ? null : Failure.NothingDone(page.Detail).Text);
             await DeletePageAsync(page);
             if (page.Next is null)
             {

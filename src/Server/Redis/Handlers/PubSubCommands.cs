@@ -44,7 +44,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
     private async ValueTask SubscribeAsync(Session session, byte[][] arguments, RespWriter reply)
     {
         Check(session, arguments[1..], Command.MaxKeys);
-        CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        session.BecomeSubscriber();
         Failure? failure = await session.Services.MessageRouter.SubscribeAsync(
             session.OpenMailbox(),
             NamesIn(arguments),

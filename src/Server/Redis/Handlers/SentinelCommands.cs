@@ -37,7 +37,7 @@ internal static class SentinelCommands
         if (!announcer.Locate().HasView)
         {
             // Any read starts an election.
-            await session.Services.Cluster.GetManyAsync(
+            await session.Services.Cluster.ReadManyAsync(
                 [PrimaryAnnouncer.DefaultName],
                 isStrong: true,
                 session.Pipelines

@@ -81,7 +81,7 @@ internal static class ServerCommands
             Errors.NotAnInteger
         );
         ListResult page = await session.Services.Cluster.ListAsync(ListQuery.OfTotals, session.Pipelines);
-        KeyTotals totals = page.Totals ?? throw Failure.NothingDone(page.Detail).ToException();
+        KeyTotals totals = page.Totals!;
 
         // WAITAOF counts the primary too.
         if (arguments.Length == 4)

@@ -113,9 +113,9 @@ internal sealed class ServerInfo(Session session)
         // The handlers of a transaction cannot wait.
         if (!_cluster.HasLostPrimary && session.Multi is null)
         {
-            Task<ListResult> listing = _cluster.Store.ListAsync(ListQuery.OfTotals).AsTask();
+            Task<Reply<ListResult>> listing = _cluster.Store.ListAsync(ListQuery.OfTotals).AsTask();
             await listing.WaitAsync(MaxWait, _cluster.Time).IgnoreFailure();
-            _totals = listing.IsCompleted ? (await listing).Totals : null;
+            _totals = listing.IsCompleted ? (await listing).Value?.Totals : null;
         }
     }
 

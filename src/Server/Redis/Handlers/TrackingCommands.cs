@@ -47,7 +47,7 @@ internal static class TrackingCommands
         }
 
         Check(session, options);
-        CommandContext.Require(session.Client.TryBecomeSubscriber(), Failure.MaxClients);
+        session.BecomeSubscriber();
         Mailbox? target = FindTarget(session, int.CreateSaturating(options.Redirect));
 
         // BCAST without a prefix tracks all keys.

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Redis.Cluster;
 
@@ -56,27 +57,28 @@ internal sealed class BrokerSession(ClusterCalls cluster, Guid id)
         {
             CancellationToken interrupt = BeginPoll();
             MessageRequest poll = _next with { WantsEvents = wantsEvents(), IsUrgent = !interrupt.CanBeCanceled };
-            Task<MessageReply> polling = cluster.Bus.CallBrokerAsync(poll).AsTask();
+            Task<Reply<MessageReply>> polling = cluster.Bus.CallBrokerAsync(poll).AsTask();
             await polling.WaitAsync(interrupt).IgnoreFailure();
             if (interrupt.IsCancellationRequested)
             {
                 continue;
             }
 
-            MessageReply reply = await polling;
-            switch (reply.Outcome)
+            Reply<MessageReply> answer = await polling;
+            if (answer.Value is { } reply)
             {
-                case MessageOutcome.Done:
-                    int[] receivers = deliver(reply.Messages!);
-                    _next = _next with { Timeline = reply.Timeline, Position = reply.Position, Receivers = receivers };
-                    OnDelivered(reply);
-                    return null;
-                case MessageOutcome.Gap:
-                    return "the primary no longer has the messages that follow, or never had them";
-                default:
-                    wait.OnFailed(reason: null);
-                    break;
+                int[] receivers = deliver(reply.Messages!);
+                _next = _next with { Timeline = reply.Timeline, Position = reply.Position, Receivers = receivers };
+                OnDelivered(reply);
+                return null;
             }
+
+            if (answer.Refusal!.Code == RefusalCode.Gone)
+            {
+                return answer.Refusal.Text;
+            }
+
+            wait.OnFailed(reason: null);
         }
 
         return wait.Reason;

@@ -173,7 +173,7 @@ internal sealed class CommandQueue(Session session)
 
         List<QueuedCommand> group = Collect(IsLocalRead, maxKeys: MaxCommandsAtOnce);
         string[] keys = group.Count == 1 ? first.Keys : group.SelectMany(static command => command.Keys).ToArray();
-        MultiGetResult result = await Services.Cluster.GetManyAsync(keys, first.IsStrong, session.Pipelines);
+        MultiGetResult result = await Services.Cluster.ReadManyAsync(keys, first.IsStrong, session.Pipelines);
         if (!Accept(first, result.Read))
         {
             return;

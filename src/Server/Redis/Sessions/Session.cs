@@ -126,6 +126,16 @@ internal sealed class Session : IPipelineClient
 
     public bool HasLeft() => Peer.Gone.IsCancellationRequested || Peer.IsSocketClosing?.Invoke() == true;
 
+    /// <summary>Counts the client as a subscriber. If there are too many, throws, and closes after that error.</summary>
+    public void BecomeSubscriber()
+    {
+        if (!Client.TryBecomeSubscriber())
+        {
+            IsClosing = true;
+            throw new CommandException(Failure.MaxClients);
+        }
+    }
+
     public void OnFailure()
     {
         LastFailure.Record(Services.Cluster.Time);

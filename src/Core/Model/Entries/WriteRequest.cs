@@ -1,8 +1,8 @@
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>A request to the primary: a <see cref="Transaction"/> or a <see cref="CommandRequest"/>.</summary>
+/// <summary>A request that the primary orders: a <see cref="Transaction"/> or a <see cref="CommandRequest"/>.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.request")]
-public abstract record PrimaryRequest
+public abstract record WriteRequest
 {
     /// <summary>Identifies the request, so that a repeated request is done only once.</summary>
     public abstract IdempotencyToken? IdempotencyToken { get; init; }
@@ -23,14 +23,14 @@ public abstract record PrimaryRequest
     public abstract List<string> ListKeys();
 
     /// <summary>Returns this request with another <see cref="IdempotencyToken.Position"/>.</summary>
-    public PrimaryRequest WithPosition(CommittedPosition? position) =>
+    public WriteRequest WithPosition(CommittedPosition? position) =>
         this with
         {
             IdempotencyToken = IdempotencyToken! with { Position = position },
         };
 
     /// <summary>Returns this request with another <see cref="IdempotencyToken.Attempt"/>.</summary>
-    public PrimaryRequest As(Attempt attempt) =>
+    public WriteRequest As(Attempt attempt) =>
         this with
         {
             IdempotencyToken = IdempotencyToken! with { Attempt = attempt },
@@ -40,7 +40,7 @@ public abstract record PrimaryRequest
     /// Returns the attempt that follows an unknown outcome. Commands are fenced. Only their sender knows whether they
     /// may run again: their client may have gone, and a script may have crashed the primary.
     /// </summary>
-    public PrimaryRequest AfterUnknownOutcome() => As(this is CommandRequest ? Attempt.Fence : Attempt.Repeat);
+    public WriteRequest AfterUnknownOutcome() => As(this is CommandRequest ? Attempt.Fence : Attempt.Repeat);
 }
 
 /// <summary>The kinds of attempts of a request with an idempotency token.</summary>

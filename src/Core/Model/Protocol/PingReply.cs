@@ -1,0 +1,135 @@
+using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>A learner's progress in its view.</summary>
+/// <param name="PagesFetched">Pages that it has fetched in this sync.</param>
+/// <param name="HasCaughtUp">True if it has caught up with the primary at least once.</param>
+/// <param name="IsFullSync">True if it fetches all data, and not only changes.</param>
+/// <param name="IsStreaming">True if it receives batches.</param>
+[GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
+public sealed record LearnerReport(
+    [property: Id(0)] long PagesFetched,
+    [property: Id(1)] bool HasCaughtUp,
+    [property: Id(2)] bool IsFullSync,
+    [property: Id(3)] bool IsStreaming
+);
+
+/// <summary>A node's identity and state, for the registry and for operators.</summary>
+/// <param name="Id">The node's identity.</param>
+/// <param name="View">The newest view in its store.</param>
+/// <param name="HighestEpoch">The highest epoch that its store has seen.</param>
+/// <param name="Last">The end of its log.</param>
+/// <param name="Applied">The last applied position.</param>
+/// <param name="Keys">The number of keys that it holds. For a cache node, these are the cached ones.</param>
+/// <param name="HasReplicatedData">True if its store has replicated entries.</param>
+/// <param name="Candidate">
+/// The learner that the node, as the primary, has asked the registry to add to the in-sync set.
+/// </param>
+/// <param name="Role">Its role in the newest view.</param>
+/// <param name="IsLeaving">True if it is stopping.</param>
+/// <param name="Learner">Its progress, if it is a learner.</param>
+/// <param name="Timeline">The timeline of its data.</param>
+/// <param name="SyncPosition">
+/// The position through which the node has all data, so that it can catch up with the later changes alone; zero if the
+/// node needs a full sync.
+/// </param>
+/// <param name="CompactedThrough">The sequence up to which tombstones may be missing in its store.</param>
+/// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
+/// <param name="IsStarting">True if it has not joined the cluster yet.</param>
+/// <param name="HasSteppedDown">True if this incarnation gave up its role as a master at an operator's request.</param>
+/// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
+/// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
+/// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
+/// <param name="Committed">
+/// The newest position that some master has applied, as far as the node knows. The position belongs to the timeline of
+/// <paramref name="View"/>.
+/// </param>
+/// <param name="QuarantinedStores">Its quarantined stores; <see langword="null"/> for none.</param>
+/// <param name="VerifiedThrough">
+/// The applied position at which its last scrub found its store intact; zero for none.
+/// </param>
+/// <param name="IsEligible">True if its settings allow it to become a master.</param>
+/// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
+/// <param name="RedisUrl">The address of its Redis port for the clients of other nodes, if any.</param>
+[GenerateSerializer, Immutable, Alias("diststore.pingreply")]
+public sealed record PingReply(
+    [property: Id(0)] MasterId Id,
+    [property: Id(1)] MasterView? View,
+    [property: Id(2)] long HighestEpoch,
+    [property: Id(3)] LogPosition Last,
+    [property: Id(4)] LogPosition Applied,
+    [property: Id(5)] long Keys,
+    [property: Id(6)] bool HasReplicatedData,
+    [property: Id(7)] MasterId? Candidate,
+    [property: Id(8)] NodeRole Role,
+    [property: Id(9)] bool IsLeaving = false,
+    [property: Id(10)] LearnerReport? Learner = null,
+    [property: Id(11)] Guid Timeline = default,
+    [property: Id(12)] LogPosition SyncPosition = default,
+    [property: Id(13)] long CompactedThrough = 0,
+    [property: Id(14)] PrimaryProblems? Problems = null,
+    [property: Id(17)] bool HasSteppedDown = false,
+    [property: Id(18)] bool IsStarting = false,
+    [property: Id(19)] Guid ClusterIdentity = default,
+    [property: Id(21)] bool RequiresToken = false,
+    [property: Id(22)] VoterReport? Voters = null,
+    [property: Id(23)] LogPosition Committed = default,
+    [property: Id(24)] QuarantinedStore[]? QuarantinedStores = null,
+    [property: Id(25)] LogPosition VerifiedThrough = default,
+    [property: Id(26)] bool IsEligible = true,
+    [property: Id(30)] MasterId[]? Reached = null,
+    [property: Id(31)] string? RedisUrl = null
+)
+{
+    /// <summary>The figures that are only shown to people.</summary>
+    [Id(32)]
+    public NodeDetails Details { get; init; } = new();
+
+    /// <summary>True if the node may get a master's role now.</summary>
+    public bool CanTakeRole => IsEligible && !IsLeaving;
+
+    /// <summary>The node's quarantined stores that are damaged and may hold replicated entries.</summary>
+    public IEnumerable<QuarantinedStore> DamagedStores =>
+        QuarantinedStores?.Where(static store => store.HasDamagedData) ?? [];
+
+    /// <summary>
+    /// A description of the data that a damaged store still lacks after an incomplete repair; <see langword="null"/> if
+    /// there was no such repair.
+    /// </summary>
+    public string? LostByDamage
+    {
+        get
+        {
+            IEnumerable<RepairAttempt?> repairs = DamagedStores.Select(static store => store.Repair);
+            RepairAttempt? incomplete = repairs.FirstOrDefault(static repair => repair is { IsComplete: false });
+            return incomplete?.Lost;
+        }
+    }
+
+    /// <summary>Returns whether that master has just answered a ping of the node.</summary>
+    public bool HasContacted(MasterId master) => Reached is not null && Reached.Contains(master);
+}
+
+/// <summary>The part of a <see cref="PingReply"/> on which no decision about roles depends.</summary>
+/// <param name="Url">The URL of its HTTP API.</param>
+/// <param name="Version">The version of its software.</param>
+/// <param name="Warnings">The problems that its operator should act on; <see langword="null"/> for none.</param>
+/// <param name="Clock">The time on its wall clock.</param>
+/// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
+/// <param name="LiveBytes">The total size of the keys and values in its store.</param>
+/// <param name="StoredKeys">The number of replicated keys on its disk.</param>
+[GenerateSerializer, Immutable, Alias("diststore.nodedetails")]
+public sealed record NodeDetails(
+    [property: Id(0)] string? Url = null,
+    [property: Id(1)] string? Version = null,
+    [property: Id(2)] string[]? Warnings = null,
+    [property: Id(3)] DateTimeOffset Clock = default,
+    [property: Id(4)] long? FreeBytes = null,
+    [property: Id(5)] long LiveBytes = 0,
+    [property: Id(6)] long StoredKeys = 0
+);

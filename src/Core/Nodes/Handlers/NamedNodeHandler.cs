@@ -1,0 +1,65 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Core.Nodes.Reads;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Handlers;
+
+/// <summary>Handles the requests that name this node. Thread-safe.</summary>
+internal sealed class NamedNodeHandler(
+    NodeContext context,
+    RoleManager roleManager,
+    RoleChanges roleChanges,
+    InvalidationPoller poller,
+    ReadDispatcher reads
+) : INamedNode
+{
+    private readonly BackupSessions _backups = new(context);
+    private readonly KeyLister _keyLister = new(context, roleManager, roleManager.LocalCache);
+
+    public Task<Reply<Guid>> StartOwnBackupAsync() =>
+        context.OnSchedulerAsync(async () =>
+        {
+            if (roleManager.Primary is { } primary)
+            {
+                await primary.WaitUntilReadyAsync();
+            }
+
+            // The backup must have every acknowledged write. A secondary applies the last batch only when it learns
+            // that the batch is committed. It learns this from a poll of the primary.
+            bool isCurrent = await poller.RefreshAsync() && roleManager.ReadSource.IsFromStore;
+            Reply<Guid> reply = isCurrent ? _backups.Start() : BackupSessions.NoMaster;
+            return reply.From(context.Name);
+        });
+
+    public Task<BackupPart> ReadBackupAsync(Guid id) => context.OnSchedulerAsync(() => _backups.ReadAsync(id));
+
+    public Task<bool> EndBackupAsync(Guid id) => context.OnSchedulerAsync(() => Task.FromResult(_backups.End(id)));
+
+    public Task<RoleResult> StepDownAsync() => roleChanges.StepDownAsync();
+
+    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
+        context.OnSchedulerAsync(() =>
+            roleManager.LocalEntries.PutAsync(new Entry(key, value, contentType, LogPosition.Zero))
+        );
+
+    public async Task<WriteResult> DeleteLocalAsync(string key)
+    {
+        bool wasDeleted = await context.OnSchedulerAsync(() => roleManager.LocalEntries.DeleteAsync(key));
+        return wasDeleted
+            ? new WriteResult(WriteOutcome.Deleted, Version: default, context.Name)
+            : new WriteResult(
+                WriteOutcome.NotFound,
+                default,
+                context.Name,
+                "this node does not have this key local-only"
+            );
+    }
+
+    public Task<ReadResult> GetLocalAsync(string key) => reads.GetLocalAsync(key);
+
+    public async Task<Reply<KeysResult>> GetKeysAsync(string? after) =>
+        (await _keyLister.ReadAsync(after)).From(context.Name);
+}

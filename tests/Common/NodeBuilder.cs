@@ -1,0 +1,39 @@
+using System.Diagnostics.Metrics;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Tests.Common;
+
+/// <summary>Creates a node for a test, with defaults for all that the test does not care about.</summary>
+public sealed class NodeBuilder(IStore store, ITransport transport)
+{
+    /// <summary>The name of a node without settings of its own.</summary>
+    public const string DefaultName = "a";
+
+    public NodeSettings Settings { get; init; } = new() { Name = DefaultName };
+
+    public NodeServices? Services { get; init; }
+
+    public TaskScheduler Scheduler { get; init; } = new NodeScheduler();
+
+    public TimeProvider Time { get; init; } = TimeProvider.System;
+
+    public Random Random { get; init; } = new(1);
+
+    public ILogger<Node> Log { get; init; } = NullLogger<Node>.Instance;
+
+    public IMeterFactory? Meters { get; init; }
+
+    /// <summary>Creates the node without starting it. A <see cref="SingleNodeTransport"/> then leads to it.</summary>
+    public Node Build()
+    {
+        var node = new Node(Settings, store, transport, Scheduler, Time, Random, Log, Meters, services: Services);
+        (transport as SingleNodeTransport)?.Node = node;
+        return node;
+    }
+}
