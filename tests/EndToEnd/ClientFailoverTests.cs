@@ -9,6 +9,7 @@ namespace Diststore.EndToEnd.Tests;
 /// If one node fails, the <see cref="PlainClients"/> at a gateway and at the other nodes see only a pause.
 /// </summary>
 [Collection(nameof(Alone))]
+[Trait("Part", "failovers")]
 public sealed class ClientFailoverTests(ITestOutputHelper output)
 {
     [Fact, Trait("Category", "long")]

@@ -12,6 +12,7 @@ namespace Diststore.EndToEnd.Tests;
 /// same time, and the tests compare their longest pauses.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "failovers")]
 public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int RedisPort = 6379;

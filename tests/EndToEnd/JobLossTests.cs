@@ -18,6 +18,7 @@ namespace Diststore.EndToEnd.Tests;
 /// </para>
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "jobs")]
 public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
 {
     private const int Nodes = 3;

@@ -8,6 +8,7 @@ namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Programs with their default settings at a gateway. No process exits, and each job runs once.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "failovers")]
 public sealed class ProgramFailoverTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int Failovers = 10;

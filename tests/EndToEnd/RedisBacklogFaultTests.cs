@@ -11,6 +11,7 @@ namespace Diststore.EndToEnd.Tests;
 /// <summary>Large commands that never end, or whose primary dies.</summary>
 [Trait("Category", "nightly")]
 [Collection(nameof(Alone))]
+[Trait("Part", "redis")]
 public sealed class RedisBacklogFaultTests(ITestOutputHelper output)
 {
     private const int Keys = 40_000;

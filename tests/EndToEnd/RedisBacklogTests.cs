@@ -19,6 +19,7 @@ namespace Diststore.EndToEnd.Tests;
 /// </summary>
 [Trait("Category", "nightly")]
 [Collection(nameof(Alone))]
+[Trait("Part", "redis")]
 public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers, ITestOutputHelper output)
     : IClassFixture<RedisProgramsTests.Servers>
 {

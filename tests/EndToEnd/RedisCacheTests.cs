@@ -11,6 +11,7 @@ namespace Diststore.EndToEnd.Tests;
 /// An evictable database on real disks. <c>DISTSTORE_REDIS_OLDER_KEYS</c> sets the keys of another database.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "redis")]
 public sealed class RedisCacheTests(ITestOutputHelper output)
 {
     private const int Writers = 4;

@@ -8,6 +8,7 @@ namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Runs the programs that monitor a Redis against a cluster whose keys and clients are known.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "redis")]
 public sealed class RedisMonitoringTests(ITestOutputHelper log) : IDisposable
 {
     private const string Exporter = "prometheus-redis-exporter";

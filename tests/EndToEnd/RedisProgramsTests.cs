@@ -12,6 +12,7 @@ namespace Diststore.EndToEnd.Tests;
 /// the output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
 /// </summary>
 [Collection(nameof(Alone))]
+[Trait("Part", "redis")]
 public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log)
     : IClassFixture<RedisProgramsTests.Servers>
 {

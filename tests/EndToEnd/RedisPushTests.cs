@@ -11,6 +11,7 @@ namespace Diststore.EndToEnd.Tests;
 /// <summary>
 /// Messages and invalidations while nodes are killed and paused. The tests share a cluster, and leave it complete.
 /// </summary>
+[Trait("Part", "redis")]
 public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutputHelper output)
     : IClassFixture<RedisProgramsTests.Servers>
 {

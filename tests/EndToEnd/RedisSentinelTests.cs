@@ -7,6 +7,7 @@ namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Real clients that are configured for Redis Sentinel, with the addresses of three nodes.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "redis")]
 public sealed class RedisSentinelTests(ITestOutputHelper output) : IDisposable
 {
     private const string Token = "token";

@@ -7,6 +7,7 @@ namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Runs services that keep their data in Redis, at a node without a role. They use only loopback.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "redis")]
 public sealed class RedisServicesTests : IDisposable
 {
     private const int RoutedStatus = 418; // the answer of Traefik's service noop@internal

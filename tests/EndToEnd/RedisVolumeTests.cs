@@ -13,6 +13,7 @@ namespace Diststore.EndToEnd.Tests;
 /// number, from 20,000.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "redis")]
 public sealed class RedisVolumeTests(ITestOutputHelper output)
 {
     private const int ElementsPerCommand = 1000;

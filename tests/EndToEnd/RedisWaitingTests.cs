@@ -9,6 +9,7 @@ namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Commands wait for a busy or a missing primary, within their bounds.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "redis")]
 public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int ClientMemoryMiB = 64;

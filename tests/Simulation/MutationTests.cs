@@ -9,6 +9,7 @@ namespace Diststore.Simulation;
 /// <c>DISTSTORE_BUG_SEEDS=N</c> sets the number of seeds (8000). <c>DISTSTORE_RECORD_SEEDS=1</c> updates
 /// <c>seeds.txt</c>; use it after a change of Core.
 /// </summary>
+[Trait("Part", "mutations")]
 public sealed class MutationTests(PatchedCopy copy, ITestOutputHelper output) : IClassFixture<PatchedCopy>
 {
     private static readonly TimeSpan TimeLimit = TimeSpan.FromMinutes(8);

@@ -8,6 +8,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>Clients that compete for one key with conditional writes.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class CasStormTests(ITestOutputHelper output)
 {
     private const string Key = "contended";

@@ -8,6 +8,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>Links between machines that drop all packets.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class CutLinkTests(ITestOutputHelper output)
 {
     private const int Attempts = 8; // requests of each kind to the node that is cut off

@@ -13,6 +13,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// name matches this regular expression, so all for a dot.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelper output)
     : IClassFixture<DamageMatrixTests.Rig>
 {

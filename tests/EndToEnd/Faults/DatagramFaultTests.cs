@@ -9,6 +9,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// Datagrams that are lost, duplicated, reordered and forged at once. <see cref="DatagramTests"/> loses all of them.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class DatagramFaultTests(ITestOutputHelper output)
 {
     private const double Lost = 0.3;

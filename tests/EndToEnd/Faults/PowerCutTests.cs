@@ -11,6 +11,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// synced. <c>DISTSTORE_POWER_ROUNDS</c> sets the number of rounds.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class PowerCutTests(ITestOutputHelper output)
 {
     private const string BootId = "/proc/sys/kernel/random/boot_id";

@@ -5,6 +5,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>The loss of the node with the registry. <see cref="VoterOutageTests"/> stops the voter.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class RegistryFaultTests
 {
     private const int Keys = 50;

@@ -8,6 +8,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>A node without a role that is cut off from the primary, and later from all nodes.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class RelayTests
 {
     private const int RedisPort = 6379;

@@ -7,6 +7,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// A master that has lost a WAL file of RocksDB, but not the newest one. Its log still ends where it must.
 /// </summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class RemovedLogTests
 {
     private const int Keys = 200;

@@ -5,6 +5,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>Nodes that return after keys were deleted.</summary>
 [Trait("Category", "nightly")]
+[Trait("Part", "faults")]
 public sealed class ReturningNodeTests
 {
     private const int Keys = 30;

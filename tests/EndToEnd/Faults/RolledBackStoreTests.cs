@@ -12,6 +12,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// which has the newer writes, starts last. <c>DISTSTORE_ROLLBACK_ROUNDS</c> sets the number of rounds for each size of
 /// the cluster.
 /// </summary>
+[Trait("Part", "faults")]
 public sealed class RolledBackStoreTests(ITestOutputHelper output)
 {
     private const int Keys = 40;
