@@ -27,7 +27,7 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task A_token_gives_its_role_and_its_prefix()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal(
@@ -81,7 +81,7 @@ public sealed class AccessTests : IDisposable
     public async Task A_token_for_the_prefix_of_a_database_owns_all_its_keys()
     {
         using var tokens = new TokenFileFolder(TokenFileFolder.Line("cache", "write", "c") + " redis/1/");
-        await using TestServer server = await TestServer.StartAsync(options =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
             options.TokensFile = TokensFile.Open(tokens.File)
         );
         using Wire client = await server.ConnectAsync();
@@ -109,7 +109,7 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task Without_tokens_AUTH_gets_the_replies_of_a_Redis_without_a_password()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         Assert.StartsWith("-ERR AUTH <password> called", await client.AskAsync("AUTH x"), StringComparison.Ordinal);
@@ -129,7 +129,7 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task A_script_cannot_have_its_writes_logged_as_refused()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal(
@@ -147,7 +147,7 @@ public sealed class AccessTests : IDisposable
     [InlineData("EXEC", "AUTH s|MULTI|EVAL redis.call('del','shop/a') 0|EXEC")]
     public async Task The_audit_log_has_a_key_that_a_script_did_not_declare(string route, string commands)
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await server.RunElsewhereAsync("SET shop/a 1");
 
@@ -162,7 +162,7 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task A_token_limits_channels_broadcasts_and_scripts_too()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire reader = await server.ConnectAsync(),
             shop = await server.ConnectAsync(),
             root = await server.ConnectAsync();
@@ -215,7 +215,7 @@ public sealed class AccessTests : IDisposable
     public async Task Only_the_connections_of_a_revoked_token_are_closed()
     {
         TokensFile file = TokensFile.Open(_tokens.File);
-        await using TestServer server = await TestServer.StartAsync(options => options.TokensFile = file);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options => options.TokensFile = file);
         using Wire revoked = await server.ConnectAsync(),
             other = await server.ConnectAsync();
         await Task.WhenAll(revoked.AskAsync("AUTH s"), other.SendAsync("AUTH s", "AUTH r"));
@@ -233,7 +233,7 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task Before_it_authenticates_a_client_cannot_send_much()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire stranger = await server.ConnectAsync(),
             known = await server.ConnectAsync();
         await stranger.WriteAsync("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n");
@@ -250,7 +250,7 @@ public sealed class AccessTests : IDisposable
     [InlineData("ECHO \"a\r\n")]
     public async Task The_request_of_a_browser_ends_the_connection_before_its_body(string start)
     {
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(allowsFlush: true);
         using Wire client = await server.ConnectAsync();
         await client.WriteAsync("SET 'a b' \"\\x41\\n\"\nGET \"a b\"\r\n");
         Assert.Equal(("+OK", "A\n"), (await client.ReadAsync(), await client.ReadAsync()));
@@ -269,7 +269,7 @@ public sealed class AccessTests : IDisposable
     {
         using TrialAuthority authority = CertificateFolder.NewAuthority();
         using var folder = new CertificateFolder(authority);
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             certificates: folder.Open(checksPeers: isStrict),
             requiresTls: isStrict
         );
@@ -312,7 +312,7 @@ public sealed class AccessTests : IDisposable
     {
         using TrialAuthority authority = CertificateFolder.NewAuthority();
         using var folder = new CertificateFolder(authority);
-        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open());
+        await using RedisTestServer server = await RedisTestServer.StartAsync(certificates: folder.Open());
 
         Assert.Equal(TlsRecords.Alert, await TlsRecords.LastTypeAsync(server.Port, folder, Wire.Encode("QUIT")));
     }
@@ -320,8 +320,8 @@ public sealed class AccessTests : IDisposable
     private static async Task<IEnumerable<string>> CodesAsync(Wire client, params string[] commands) =>
         (await client.SendAsync(commands)).Select(static reply => reply.Split(' ')[0]);
 
-    private Task<TestServer> StartAsync() =>
-        TestServer.StartAsync(options =>
+    private Task<RedisTestServer> StartAsync() =>
+        RedisTestServer.StartAsync(options =>
             (options.TokensFile, options.AuditsWrites) = (TokensFile.Open(_tokens.File), true)
         );
 }

@@ -28,7 +28,7 @@ public sealed class BlockingTests
     [InlineData("BZMPOP 0 1 k MIN COUNT 2", "ZADD k 1 a 2 b", "[k [[a 1] [b 2]]]")]
     public async Task A_write_of_another_process_wakes_a_waiter(string command, string write, string expected)
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire worker = await BlockAsync(server, command);
 
         await server.RunElsewhereAsync(write);
@@ -39,7 +39,7 @@ public sealed class BlockingTests
     [Fact]
     public async Task Nothing_blocks_in_a_transaction_or_a_script_and_a_timeout_ends_the_wait()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("MULTI", "BLPOP k 0", "BRPOPLPUSH k l 0", "BZPOPMIN k 0", "EXEC");
@@ -54,7 +54,7 @@ public sealed class BlockingTests
     public async Task Waiters_are_served_in_their_order_and_only_the_first_ones_try()
     {
         const int Count = 30;
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         List<Wire> workers = [];
         while (workers.Count < Count)
         {
@@ -76,7 +76,7 @@ public sealed class BlockingTests
     [Fact]
     public async Task A_new_command_does_not_take_the_element_of_a_waiter()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire first = await BlockAsync(server, "BLPOP k 0"),
             second = await server.ConnectAsync();
 
@@ -90,7 +90,7 @@ public sealed class BlockingTests
     [Fact]
     public async Task Waiters_for_another_type_or_source_and_waiters_that_fail_hold_up_no_other()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         await server.RunElsewhereAsync("SET text 1");
         using Wire ofSet = await BlockAsync(server, "BZPOPMIN k 0"),
             movingHere = await BlockAsync(server, "BRPOPLPUSH none k 0"),
@@ -109,7 +109,7 @@ public sealed class BlockingTests
     public async Task Without_polls_a_waiter_is_woken_by_a_local_write_and_each_second()
     {
         _arePollsLost = true;
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire first = await BlockAsync(server, "BLPOP k 0"),
             second = await BlockAsync(server, "BLPOP l 0"),
             client = await server.ConnectAsync();
@@ -125,7 +125,7 @@ public sealed class BlockingTests
     [Fact]
     public async Task Earlier_replies_and_pushes_leave_during_the_wait_and_later_commands_stay_behind()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire worker = await server.ConnectAsync(),
             client = await server.ConnectAsync();
         await worker.SendAsync("HELLO 3", "SUBSCRIBE news");
@@ -144,7 +144,7 @@ public sealed class BlockingTests
     [InlineData(40)] // more than the buffers of the transport and of the session hold
     public async Task A_client_that_leaves_stops_waiting_and_its_later_commands_never_run(int laterCommands)
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire worker = await BlockAsync(server, "BRPOPLPUSH k taken 0"),
             client = await server.ConnectAsync();
         await client.AskAsync("PING");
@@ -162,14 +162,17 @@ public sealed class BlockingTests
     public async Task A_pop_under_way_outlasts_the_timeout()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: time,
+            store: node => new SlowStore(node)
             {
-                time.AdvanceSeconds(IsAttempt(request) ? 2 : 0);
-                return await node.WriteAsync(request);
-            },
-        });
+                OnWrite = async request =>
+                {
+                    time.AdvanceSeconds(IsAttempt(request) ? 2 : 0);
+                    return await node.WriteAsync(request);
+                },
+            }
+        );
         using Wire client = await server.ConnectAsync();
 
         // This pop needs no ack, whose timers would need the clock to move.
@@ -181,13 +184,16 @@ public sealed class BlockingTests
     [InlineData("BLPOP k 0.01", int.MaxValue, "*-1")]
     public async Task A_missing_primary_is_hidden(string command, int refusals, string expected)
     {
-        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
-                IsAttempt(request) && ++_attempts <= refusals
-                    ? SlowStore.RefuseForGood(_time)
-                    : await node.WriteAsync(request),
-        });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: _time,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                    IsAttempt(request) && ++_attempts <= refusals
+                        ? SlowStore.RefuseForGood(_time)
+                        : await node.WriteAsync(request),
+            }
+        );
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal([":1", expected], await client.SendAsync("RPUSH k a", command));
@@ -196,7 +202,7 @@ public sealed class BlockingTests
     [Fact]
     public async Task Blocked_clients_count_like_subscribers_and_do_not_delay_a_stop()
     {
-        TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 3);
+        RedisTestServer server = await RedisTestServer.StartAsync(static options => options.MaxConnections = 3);
         using Wire worker = await BlockAsync(server, "BLPOP k 0"),
             refused = await server.ConnectAsync();
 
@@ -211,7 +217,7 @@ public sealed class BlockingTests
     internal static bool IsAttempt(CommandRequest request) =>
         request.Commands.Any(static command => command is ClientCommand { AttemptId: not null });
 
-    private static async Task<Wire> BlockAsync(TestServer server, string command)
+    private static async Task<Wire> BlockAsync(RedisTestServer server, string command)
     {
         int blockedBefore = server.RedisServices.Waiters.Count;
         Wire worker = await server.ConnectAsync();
@@ -220,7 +226,8 @@ public sealed class BlockingTests
         return worker;
     }
 
-    private Task<TestServer> StartAsync() => TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
+    private Task<RedisTestServer> StartAsync() =>
+        RedisTestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
             OnPoll = request => _arePollsLost ? default : node.GetInvalidationsAsync(request),
             OnWrite = async request =>

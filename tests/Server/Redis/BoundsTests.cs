@@ -17,7 +17,7 @@ public sealed class BoundsTests
     [Fact]
     public async Task A_value_of_the_largest_size_works_and_a_larger_result_is_never_built()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
@@ -45,7 +45,7 @@ public sealed class BoundsTests
     [Fact]
     public async Task The_work_of_LCS_is_bounded()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync($"MSET a {Largest[..1000]} b {Largest[..5000]}");
 
@@ -56,7 +56,7 @@ public sealed class BoundsTests
     [Fact]
     public async Task A_transaction_may_change_one_value_many_times()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync([
@@ -72,7 +72,7 @@ public sealed class BoundsTests
     [Fact]
     public async Task Without_large_commands_a_transaction_that_has_8_MiB_or_writes_more_than_16_MiB_does_nothing()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         Assert.EndsWith(
@@ -103,7 +103,7 @@ public sealed class BoundsTests
     public async Task What_does_not_fit_into_a_batch_becomes_the_next_pipeline()
     {
         var done = new List<int>();
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnWrite = async request =>
             {
@@ -126,7 +126,9 @@ public sealed class BoundsTests
     public async Task Clients_that_do_not_read_or_send_half_commands_stay_within_the_memory_limit()
     {
         const long Limit = 16 * MiB;
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxClientMemory = Limit);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxClientMemory = Limit
+        );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"SET large {new string('x', MiB)}", "SET small 1");
@@ -148,7 +150,7 @@ public sealed class BoundsTests
     [Fact]
     public async Task The_replies_of_a_client_that_reads_late_are_complete_and_in_order()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string padding = new('x', 2000);
         Task writing = client.WriteAsync(
@@ -170,7 +172,9 @@ public sealed class BoundsTests
     [Fact]
     public async Task At_the_limit_of_connections_the_idle_one_gives_way()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 1);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxConnections = 1
+        );
         using Wire idle = await server.ConnectAsync();
         await idle.AskAsync("PING");
         await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().CountBusy() == 0);

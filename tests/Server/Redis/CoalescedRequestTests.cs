@@ -17,7 +17,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     private readonly TaskCompletionSource _firstMayEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly List<CommandRequest> _requests = []; // without the first one; guarded by itself
     private Func<CommandRequest, Task<WriteResult>> _write = null!;
-    private TestServer _server = null!;
+    private RedisTestServer _server = null!;
     private RedisServices _services = null!;
 
     private Node Node => _server.Node;
@@ -25,11 +25,11 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     // Begins a request that stays in flight until _firstMayEnd, so that a test's pipelines wait for the next one.
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync();
+        _server = await RedisTestServer.StartAsync();
         _write = request => Node.WriteAsync(request).AsTask();
         var isFirstSent = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var store = new SlowStore(Node) { OnWrite = OnWriteAsync };
-        _services = TestServer.ServicesOn(store, _time);
+        _services = RedisTestServer.ServicesOn(store, _time);
         _ = SendAsync("SET first 1");
         await isFirstSent.Task.WaitAsync(Eventually.Timeout);
 

@@ -17,7 +17,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task A_small_collection_is_one_value_in_the_documented_format()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         await client.AskAsync("RPUSH l a bc");
@@ -30,7 +30,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task Small_hashes_and_sets_keep_the_order_of_arrival()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("SADD s d b a c b", "HSET h z 1 y 2 x 3 z 4");
 
@@ -55,7 +55,7 @@ public sealed class CollectionTests
         string draw
     )
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         string[] names = Names(0, 150);
         await client.AskAsync(Add(type, names));
@@ -76,7 +76,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task Pops_from_a_set_return_each_member_once_and_not_in_the_order_of_arrival()
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         string[] names = Names(0, 3000);
         await client.AskAsync(Add("set", names));
@@ -100,7 +100,7 @@ public sealed class CollectionTests
         string remove
     )
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         string[] lasting = Names(0, 400);
         await client.AskAsync(Add(type, lasting));
@@ -128,7 +128,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task Replies_with_scores_and_values_have_the_shapes_of_both_protocols()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string[] commands =
         [
@@ -162,7 +162,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task Commands_at_the_ends_of_a_list_do_not_read_the_rest_and_one_that_reads_too_much_changes_nothing()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
         await client.AskAsync("RPUSH l job a job job");
@@ -192,7 +192,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task An_intersection_reads_little_of_a_large_set_and_a_union_that_writes_too_much_changes_nothing()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
         for (int i = 0; i < (CommandLimits.Normal.ReadBytes >> 20) + 4; i++)
@@ -215,7 +215,7 @@ public sealed class CollectionTests
     [InlineData("HMGET h f f f f f f f f f f f f f f f f f")]
     public async Task A_reply_is_limited_although_the_collection_is_small(string command)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
         await client.AskAsync($"HSET h f {large} {large} v");
@@ -227,7 +227,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task The_members_of_a_long_removed_range_are_gone_at_once_and_can_return()
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         await client.AskAsync(Add("zset", Names(0, 1500)));
 
@@ -251,7 +251,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task A_full_store_refuses_only_the_commands_that_store_more()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = 100_000,
@@ -283,7 +283,7 @@ public sealed class CollectionTests
     [InlineData("zset", "ZPOPMAX k 299|ZINCRBY k 1 e0000")]
     public async Task A_collection_keeps_its_expiry_while_it_gets_and_loses_pages(string type, string shrinking)
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         string[] names = Names(1, 299);
         await client.SendAsync(Add(type, Names(0, 1)), "EXPIRE k 1000");
@@ -303,7 +303,7 @@ public sealed class CollectionTests
     [InlineData("zset", "ZRANGESTORE k k 0 -1")]
     public async Task A_result_can_replace_its_paged_input_and_has_no_expiry(string type, string command)
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         string[] names = Names(0, 300);
         await client.SendAsync(Add(type, names), "EXPIRE k 1000");
@@ -319,7 +319,7 @@ public sealed class CollectionTests
     [InlineData("zset", "ZRANGE # 0 -1")]
     public async Task A_renamed_collection_keeps_its_pages_and_a_copy_has_its_own(string type, string read)
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         await client.AskAsync(Add(type, Names(0, 300)));
 
@@ -344,7 +344,7 @@ public sealed class CollectionTests
     [Fact]
     public async Task A_write_that_changes_nothing_does_not_disturb_a_watch()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("RPUSH l a", "HSET h a 1", "SADD s a", "SADD t a", "ZADD z 1 a", "WATCH l h s z none");
         const string Idle =

@@ -28,7 +28,7 @@ public sealed class ComparisonTests
     {
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
-        await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: pageBytes);
         using Wire ours = await server.ConnectAsync(usesLocalCache: protocol == 3);
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
@@ -72,7 +72,7 @@ public sealed class ComparisonTests
         const int Count = 4000;
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
-        await using TestServer server = await TestServer.StartAsync(pageBytes: pageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: pageBytes);
         using Wire ours = await server.ConnectAsync(usesLocalCache: protocol == 3);
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
@@ -117,7 +117,7 @@ public sealed class ComparisonTests
     {
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire ours = await server.ConnectAsync();
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         using Wire ourWorker = await server.ConnectAsync();
@@ -145,7 +145,7 @@ public sealed class ComparisonTests
     [InlineData("PING", "SET a x EXAT 1", "set expire expired")]
     public async Task As_in_Redis_some_commands_emit_events_without_a_change(string setup, string command, string names)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
         await client.SendAsync(setup, "CONFIG SET notify-keyspace-events KA");
@@ -181,7 +181,7 @@ public sealed class ComparisonTests
     {
         Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
         using RealRedis redis = await RealRedis.StartAsync();
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire ours = await server.ConnectAsync();
         using Wire theirs = await Wire.ConnectAsync(redis.Port);
         IEnumerable<string> texts = Enumerable.Range(0, elements).Select(static i => new string('e', i % 20) + i);
@@ -234,7 +234,7 @@ public sealed class ComparisonTests
 
         public int Count { get; private set; }
 
-        public static async Task<Events> SubscribeAsync(Wire theirs, int theirPort, Wire ours, TestServer server)
+        public static async Task<Events> SubscribeAsync(Wire theirs, int theirPort, Wire ours, RedisTestServer server)
         {
             Wire[] subscribers = [await Wire.ConnectAsync(theirPort), await server.ConnectAsync()];
             await Task.WhenAll(subscribers.Select(static subscriber => subscriber.AskAsync("PSUBSCRIBE *")));
@@ -294,7 +294,7 @@ public sealed class ComparisonTests
 
         public int CountOf(string key) => _inlineAgain.Count(other => other == key);
 
-        public async Task ObserveAsync(TestServer server)
+        public async Task ObserveAsync(RedisTestServer server)
         {
             Reply<ListResult> list = await server.Node.ListAsync(
                 new ListQuery("", After: null, ListQuery.MaxLimit, IsStrong: true)

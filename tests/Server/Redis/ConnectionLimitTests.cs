@@ -20,7 +20,9 @@ public sealed class ConnectionLimitTests
     [InlineData("CLIENT TRACKING ON")]
     public async Task Subscribers_get_half_of_the_connections(string command)
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 5);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxConnections = 5
+        );
         ConnectionLimit limit = server.Services.GetRequiredService<ConnectionLimit>();
         using Wire resets = await server.ConnectAsync(),
             leaves = await server.ConnectAsync();
@@ -48,7 +50,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_client_beyond_the_limit_gets_the_error_of_Redis_and_the_log_has_one_line()
     {
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxConnections = 1,
             portTime: new TestTime()
         );
@@ -68,7 +70,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task The_system_probes_a_silent_client()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("SUBSCRIBE a");
 

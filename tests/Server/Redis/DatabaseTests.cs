@@ -12,7 +12,7 @@ public sealed class DatabaseTests
     [Fact]
     public async Task Databases_are_apart_and_database_0_is_shared_with_other_clients()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await server.Node.WriteAsync(new Write("shared", "http"u8.ToArray()));
         await client.SendAsync(
@@ -54,7 +54,7 @@ public sealed class DatabaseTests
     [Fact]
     public async Task A_paged_key_moves_with_its_expiry_and_its_copy_has_pages_of_its_own()
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: 64);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: 64);
         using Wire client = await server.ConnectAsync();
         string elements = string.Join(' ', Enumerable.Range(0, 200));
         await client.SendAsync($"RPUSH a {elements}", "EXPIREAT a 4000000000");
@@ -86,7 +86,7 @@ public sealed class DatabaseTests
     [InlineData(true)]
     public async Task Only_a_setting_allows_to_flush_database_0(bool allowsFlush)
     {
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: allowsFlush);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(allowsFlush: allowsFlush);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("SET a 0", "SELECT 1", "SET a 1", "SET \u00ff 1", "SELECT 2", "SET a 2");
 
@@ -102,7 +102,7 @@ public sealed class DatabaseTests
     [Fact]
     public async Task A_scan_returns_every_key_and_ends_although_all_its_keys_are_rewritten_meanwhile()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Range(0, 3500).Select(static i => $"SET {i} v"));
         var found = new HashSet<string>();

@@ -18,7 +18,7 @@ public sealed class DeferredTaskTests
     [InlineData("LTRIM list 0 0")]
     public async Task Dropped_pages_are_deleted_before_a_key_is_evicted(string removal)
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = 320_000,
@@ -46,7 +46,7 @@ public sealed class DeferredTaskTests
     [InlineData(16 << 20)]
     public async Task Clients_cannot_drop_pages_faster_than_they_are_deleted(int quotaBytes)
     {
-        await using TestServer server = await TestServer.StartAsync(settings: usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: usual =>
             usual with
             {
                 DataMaxBytes = quotaBytes,
@@ -70,7 +70,7 @@ public sealed class DeferredTaskTests
     [Fact]
     public async Task A_job_above_the_usual_limit_for_writes_returns_and_so_does_the_next_one()
     {
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxValueBytes = 32 << 20,
             nodeTime: _time
         );
@@ -85,7 +85,7 @@ public sealed class DeferredTaskTests
     public async Task Tasks_that_fail_block_no_later_task_of_their_kind()
     {
         const int Damaged = 200; // more than one request has
-        await using TestServer server = await TestServer.StartAsync(nodeTime: _time);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _time);
         for (int i = 0; i < Damaged; i++)
         {
             await server.Node.WriteAsync(
@@ -105,7 +105,7 @@ public sealed class DeferredTaskTests
     public async Task A_job_returns_beside_endless_backlogs_of_expired_keys_and_of_other_tasks()
     {
         int backlogs = 0; // a bit for each kind that has begun
-        await using TestServer server = await TestServer.StartAsync(nodeTime: _time, disk: store =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _time, disk: store =>
             Spy.On(store, AddBacklog)
         );
         await server.RunElsewhereAsync("SET first 1");
@@ -132,7 +132,7 @@ public sealed class DeferredTaskTests
     }
 
     // Pops a job as a process that dies before its acknowledgement.
-    private static async Task LoseJobAsync(TestServer server, string key, int bytes = 1)
+    private static async Task LoseJobAsync(RedisTestServer server, string key, int bytes = 1)
     {
         await server.RunElsewhereAsync($"RPUSH {key} {new string('x', bytes)}");
         await server.RunElsewhereAsync($"BLPOP {key} 0", attemptId: $"0/{key}");

@@ -18,7 +18,7 @@ public sealed class EvictableDatabaseTests
         const int Writers = 4;
         const int KeysPerWriter = 1250;
         const int OlderKeys = 9000; // more than two steps read
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await SendAllAsync(client, ["SET a 0", "SELECT 13", .. Sets("older", OlderKeys, valueBytes: 1)]);
 
@@ -39,7 +39,7 @@ public sealed class EvictableDatabaseTests
     [Fact]
     public async Task The_keys_that_were_written_longest_ago_go_first()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await SendAllAsync(client, ["SELECT 1", .. Sets("k", count: 8, valueBytes: 100_000)]);
         await SendAllAsync(client, ["APPEND k0 x"]); // in a pipeline of its own: one pipeline writes each key only once
@@ -60,7 +60,7 @@ public sealed class EvictableDatabaseTests
         int listBytes = elements * ElementBytes;
         int lists = 3 * QuotaBytes / listBytes;
         string values = string.Join(' ', Enumerable.Repeat(new string('x', ElementBytes), elements));
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
         await SendAllAsync(client, ["SELECT 1", .. Enumerable.Range(0, lists).Select(i => $"RPUSH {i} {values}")]);
@@ -73,7 +73,7 @@ public sealed class EvictableDatabaseTests
     [Fact]
     public async Task A_store_that_other_databases_fill_evicts_all_evictable_keys_and_then_refuses_writes()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await SendAllAsync(client, ["SELECT 1", .. Sets("k", count: 5, valueBytes: 100_000), "SELECT 2"]);
         foreach (string command in Sets("k", count: 10, valueBytes: 100_000))
@@ -89,7 +89,7 @@ public sealed class EvictableDatabaseTests
     [Fact]
     public async Task Eviction_continues_from_the_progress_in_the_log_and_starts_again_if_that_has_missed_keys()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         WriteResult missed = await server.Node.WriteAsync(new Write("redis/1/missed", new byte[100_000]));
         byte[] progress = IntegerValue.Format(missed.Version.Sequence);
@@ -105,8 +105,8 @@ public sealed class EvictableDatabaseTests
         Assert.Equal(["a", "b"], await server.KeysAsync());
     }
 
-    private static Task<TestServer> StartAsync() =>
-        TestServer.StartAsync(settings: static usual =>
+    private static Task<RedisTestServer> StartAsync() =>
+        RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = QuotaBytes,
@@ -121,7 +121,7 @@ public sealed class EvictableDatabaseTests
         Assert.DoesNotContain(await client.SendAsync(commands), static reply => reply[0] == '-');
 
     // A write waits for the eviction that earlier writes have caused.
-    private static async Task<KeyTotals> TotalsAfterEvictionAsync(TestServer server, Wire client)
+    private static async Task<KeyTotals> TotalsAfterEvictionAsync(RedisTestServer server, Wire client)
     {
         Assert.Equal(":0", await client.AskAsync("DEL absent"));
         return (await server.Node.ListAsync(ListQuery.OfTotals)).Value!.Totals!;

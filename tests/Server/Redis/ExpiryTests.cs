@@ -22,7 +22,7 @@ public sealed class ExpiryTests
     [InlineData("EVAL return(redis.call('expire',KEYS[1],'253402300800')) 1 a")]
     public async Task An_expiry_after_the_year_9999_is_refused(string command)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("SET a old", command, "GET a", "TTL a", "EXPIRE a 3153600000");
@@ -36,7 +36,7 @@ public sealed class ExpiryTests
     [InlineData(253_402_300_799_999)]
     public async Task An_expiry_may_be_as_late_as_the_year_9999(long time)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"SET a 1 PXAT {time}", "RPUSH list 1 2", $"PEXPIREAT list {time}");
 
@@ -49,7 +49,7 @@ public sealed class ExpiryTests
     [Fact]
     public async Task A_later_time_that_an_HTTP_client_has_set_is_kept()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         await server.Node.WriteAsync(new Write("a", [1], ExpiresAt: DateTimeOffset.FromUnixTimeSeconds(99999999999)));
         using Wire client = await server.ConnectAsync();
 

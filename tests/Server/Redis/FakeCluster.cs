@@ -9,7 +9,7 @@ namespace Diststore.Server.Tests.Redis;
 /// <summary>A cluster without a node, whose clock stands still. It only opens broker sessions.</summary>
 internal sealed class FakeCluster : IDiststore, IMessageBus
 {
-    public FakeCluster() => RedisServices = TestServer.ServicesOn(this, new TestTime());
+    public FakeCluster() => RedisServices = RedisTestServer.ServicesOn(this, new TestTime());
 
     public RedisServices RedisServices { get; }
 

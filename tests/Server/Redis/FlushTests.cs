@@ -20,7 +20,7 @@ public sealed class FlushTests
     [InlineData("FLUSHALL", "")]
     public async Task A_flush_deletes_keys_that_are_rewritten_meanwhile(string flush, string prefix)
     {
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             store: node => new SlowStore(node)
             {
                 OnWrite = async request =>
@@ -47,7 +47,7 @@ public sealed class FlushTests
     public async Task A_flush_deletes_a_key_that_would_have_expired_without_a_later_write()
     {
         Func<Task>? onLastPage = null;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             BeforeList = query => query.After is null ? null : onLastPage!(),
         });
@@ -69,7 +69,7 @@ public sealed class FlushTests
     {
         const int MaxBytes = 16 << 20;
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxClientMemory = MaxBytes,
             portTime: time,
             store: node => new SlowStore(node)
@@ -95,10 +95,13 @@ public sealed class FlushTests
         const int Old = 2 * Page;
         int pages = 0;
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            BeforeList = _ => ++pages is > 1 and < 10 ? FillAsync(node, "redis/1/", pages * Old, Old) : null,
-        });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: time,
+            store: node => new SlowStore(node)
+            {
+                BeforeList = _ => ++pages is > 1 and < 10 ? FillAsync(node, "redis/1/", pages * Old, Old) : null,
+            }
+        );
         await FillAsync(server.Node, "redis/1/", 0, Old);
         using Wire client = await server.ConnectAsync();
 
@@ -113,7 +116,7 @@ public sealed class FlushTests
     {
         var reached = new TaskCompletionSource();
         var gate = new TaskCompletionSource();
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             // Only the first delete succeeds.
             OnWrite = async request =>
@@ -147,7 +150,7 @@ public sealed class FlushTests
         var time = new TestTime { Runs = true };
         int requests = 0;
         var lost = new LostWrite(time, _ => ++requests == lostRequest);
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: lost.StoreOf);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, store: lost.StoreOf);
         await FillAsync(server.Node, "redis/1/", 0, Page + 1);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("SELECT 1", before);

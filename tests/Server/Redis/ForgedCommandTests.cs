@@ -112,13 +112,14 @@ public sealed class ForgedCommandTests
             + "BLPOP l 0|XREAD STREAMS s 0|FLUSHALL";
         await using ServiceProvider services = new ServiceCollection().AddSerializer().BuildServiceProvider();
         Serializer serializer = services.GetRequiredService<Serializer>();
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: true, store: node => new SlowStore(
-            node
-        )
-        {
-            OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<WriteRequest>(request)))),
-            OnQuery = async request => Carry(await node.QueryAsync(_requests.CheckQuery(Carry(request)))),
-        });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            allowsFlush: true,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request => Carry(await node.WriteAsync(_requests.Check(Carry<WriteRequest>(request)))),
+                OnQuery = async request => Carry(await node.QueryAsync(_requests.CheckQuery(Carry(request)))),
+            }
+        );
         using Wire client = await server.ConnectAsync();
 
         foreach (string command in Commands.Split('|'))

@@ -134,7 +134,7 @@ public sealed class GeoAndSortTests
     public async Task The_database_and_the_prefix_apply_to_patterns_and_destinations(bool usesLocalCache)
     {
         using var tokens = new TokenFileFolder(TokenFileFolder.Line("shop", "write", "s") + " redis/1/shop/");
-        await using TestServer server = await TestServer.StartAsync(options =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
             options.TokensFile = TokensFile.Open(tokens.File)
         );
         await server.RunElsewhereAsync("MSET shop/a 1 shop/b 2");

@@ -23,7 +23,7 @@ public sealed class KeyEventTests
     [InlineData("", "")]
     public async Task The_setting_is_returned_as_Redis_does(string value, string expected)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
@@ -45,7 +45,7 @@ public sealed class KeyEventTests
     public async Task The_setting_survives_a_flush_and_a_restart()
     {
         MemoryStore stored;
-        await using (TestServer first = await TestServer.StartAsync(allowsFlush: true))
+        await using (RedisTestServer first = await RedisTestServer.StartAsync(allowsFlush: true))
         {
             using Wire wire = await first.ConnectAsync();
             Assert.Equal(["+OK", "+OK"], await wire.SendAsync($"{Set} KA", "FLUSHALL"));
@@ -54,7 +54,7 @@ public sealed class KeyEventTests
 
         await stored.ForgetViewAsync(stored.State.HighestEpoch, Guid.NewGuid()); // the registry was in memory
 
-        await using TestServer server = await TestServer.StartAsync(disk: _ => stored);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(disk: _ => stored);
         using Wire client = await server.ConnectAsync();
 
         using Wire subscriber = await SubscribeAsync(server);
@@ -67,7 +67,7 @@ public sealed class KeyEventTests
     [Fact]
     public async Task The_flags_select_classes_and_channels_and_the_channel_names_the_database()
     {
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(allowsFlush: true);
         using Wire client = await server.ConnectAsync();
         using Wire subscriber = await SubscribeAsync(server);
 
@@ -80,7 +80,7 @@ public sealed class KeyEventTests
     [Fact]
     public async Task Writes_of_HTTP_clients_expiry_and_eviction_have_events()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = 100_000,
@@ -105,7 +105,10 @@ public sealed class KeyEventTests
     public async Task A_command_that_is_undone_emits_only_the_expiry_of_its_keys()
     {
         var time = new TestTime { HasSystemTimers = true };
-        await using TestServer server = await TestServer.StartAsync(nodeTime: time, portTime: TimeProvider.System);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            nodeTime: time,
+            portTime: TimeProvider.System
+        );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"{Set} KA", "SET old 1 EX 100");
         using Wire subscriber = await SubscribeAsync(server);
@@ -127,7 +130,10 @@ public sealed class KeyEventTests
     public async Task A_command_that_replaces_an_expired_key_emits_the_expiry_first()
     {
         var time = new TestTime { HasSystemTimers = true };
-        await using TestServer server = await TestServer.StartAsync(nodeTime: time, portTime: TimeProvider.System);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            nodeTime: time,
+            portTime: TimeProvider.System
+        );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"{Set} KA", "SADD source 1", "SET old 1 EX 100");
         using Wire subscriber = await SubscribeAsync(server);
@@ -141,7 +147,7 @@ public sealed class KeyEventTests
     [Fact]
     public async Task A_repeated_request_emits_nothing_twice()
     {
-        await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: static node => new SlowStore(node)
         {
             OnWrite = async request =>
             {
@@ -160,7 +166,7 @@ public sealed class KeyEventTests
     [Fact]
     public async Task A_requeued_pop_emits_its_push()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("RPUSH jobs a b", $"{Set} KA");
         using Wire subscriber = await SubscribeAsync(server);
@@ -174,7 +180,7 @@ public sealed class KeyEventTests
     [Fact]
     public async Task Too_many_events_disconnect_only_their_subscribers()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         using Wire subscriber = await SubscribeAsync(server);
         using Wire other = await server.ConnectAsync();
@@ -193,7 +199,7 @@ public sealed class KeyEventTests
     public async Task Only_patterns_that_can_match_events_answer_for_their_matching_time()
     {
         const int Count = 3000;
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         using Wire subscriber = await SubscribeAsync(server);
         using Wire other = await SubscribeToManyAsync("news");
@@ -247,22 +253,23 @@ public sealed class KeyEventTests
         var portTime = new TestTime { Runs = true };
         var arrived = new ConcurrentQueue<Message>();
         bool wantsEvents = false;
-        await using TestServer server = await TestServer.StartAsync(portTime: portTime, store: node => new SlowStore(
-            node
-        )
-        {
-            OnExchange = async request =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: portTime,
+            store: node => new SlowStore(node)
             {
-                if (request.Kind == MessageRequestKind.Poll)
+                OnExchange = async request =>
                 {
-                    Volatile.Write(ref wantsEvents, request.WantsEvents);
-                }
+                    if (request.Kind == MessageRequestKind.Poll)
+                    {
+                        Volatile.Write(ref wantsEvents, request.WantsEvents);
+                    }
 
-                Reply<MessageReply> reply = await node.CallBrokerAsync(request);
-                Array.ForEach(reply.Value!.Messages ?? [], arrived.Enqueue);
-                return reply;
-            },
-        });
+                    Reply<MessageReply> reply = await node.CallBrokerAsync(request);
+                    Array.ForEach(reply.Value!.Messages ?? [], arrived.Enqueue);
+                    return reply;
+                },
+            }
+        );
         using Wire client = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
         await subscriber.SendAsync($"{Set} KA", "SUBSCRIBE end");
@@ -296,7 +303,7 @@ public sealed class KeyEventTests
             TokenFileFolder.Line("limited", "write", "l") + " _",
             TokenFileFolder.Line("writer", "write", "w")
         );
-        await using TestServer server = await TestServer.StartAsync(options =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
             options.TokensFile = TokensFile.Open(tokens.File)
         );
         using Wire client = await server.ConnectAsync();
@@ -319,7 +326,7 @@ public sealed class KeyEventTests
         Assert.Equal("[pmessage _* _end 1]", await limited.ReadAsync());
     }
 
-    private static async Task<Wire> SubscribeAsync(TestServer server)
+    private static async Task<Wire> SubscribeAsync(RedisTestServer server)
     {
         Wire subscriber = await server.ConnectAsync();
         await subscriber.SendAsync("PSUBSCRIBE __key*", "SUBSCRIBE end");

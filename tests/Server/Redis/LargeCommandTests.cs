@@ -25,7 +25,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_command_over_a_limit_runs_again_once_and_in_its_place_in_the_pipeline()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("INCR runs", FillOf(20), "INCR runs", "STRLEN k20");
@@ -37,7 +37,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_script_that_changes_many_short_keys_runs_again_as_a_large_command()
     {
-        await using TestServer server = await StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
+        await using RedisTestServer server = await StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
         using Wire client = await server.ConnectAsync();
         int keys = CommandLimits.Normal.WrittenEntries;
 
@@ -54,7 +54,7 @@ public sealed class LargeCommandTests
     {
         var lost = new LostWrite(new TestTime(), static _ => true) { HasRun = true };
         lost.LetFencePass();
-        await using TestServer server = await StartAsync(store: lost.StoreOf);
+        await using RedisTestServer server = await StartAsync(store: lost.StoreOf);
         using Wire client = await server.ConnectAsync();
         string copies = "for i = 1, 20 do redis.call('copy', 'v', 'v' .. i) end return redis.call('incr', 'runs')";
         await server.Node.WriteAsync(new Write("v", new byte[MiB]));
@@ -65,7 +65,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task Beyond_the_large_limits_the_error_names_the_setting_and_nothing_has_changed()
     {
-        await using TestServer server = await StartAsync(maxBytes: 24 * MiB);
+        await using RedisTestServer server = await StartAsync(maxBytes: 24 * MiB);
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal($"{Stopped}it writes more than 24 MiB (Redis:MaxCommandBytes)", await client.AskAsync(FillOf(25)));
@@ -75,7 +75,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task An_endless_script_gets_a_second_attempt_only_if_it_has_made_a_call()
     {
-        await using TestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
+        await using RedisTestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal($"{Stopped}it runs for more than 200 ms", await client.AskAsync(Eval("while true do end")));
@@ -91,7 +91,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_call_of_an_earlier_script_of_the_transaction_counts_too()
     {
-        await using TestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
+        await using RedisTestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
@@ -107,7 +107,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task Commands_and_transactions_with_many_keys_or_bytes_are_large_at_once()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         string[] keys = [.. Enumerable.Range(0, Command.MaxKeys + 1).Select(static i => $"k{i}")];
         string value = new('x', 3 * MiB);
@@ -153,7 +153,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_query_with_a_long_reply_gets_a_second_attempt_that_holds_up_no_write()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         string value = new('x', MiB);
         await client.AskAsync($"HSET h f {value}");
@@ -169,7 +169,7 @@ public sealed class LargeCommandTests
     {
         var portTime = new TestTime { Runs = true };
         int probes = 0;
-        await using TestServer server = await StartAsync(portTime: portTime, store: node => new SlowStore(node)
+        await using RedisTestServer server = await StartAsync(portTime: portTime, store: node => new SlowStore(node)
         {
             BeforeWrite = (request, _) =>
                 Task.FromResult(Interlocked.Add(ref probes, request is CommandRequest { Pipelines: [] } ? 1 : 0)),
@@ -190,7 +190,7 @@ public sealed class LargeCommandTests
         {
             int before = Volatile.Read(ref probes);
             await Eventually.TrueAsync(() => Volatile.Read(ref probes) > before + 2);
-            portTime.Advance(0.6 * TestServer.Times.FailoverTimeout);
+            portTime.Advance(0.6 * RedisTestServer.Times.FailoverTimeout);
         }
 
         Assert.False(script.IsCompleted || write.IsCompleted);
@@ -202,7 +202,7 @@ public sealed class LargeCommandTests
     public async Task The_deadline_of_a_pop_counts_only_the_time_between_large_writes()
     {
         var time = new TestTime();
-        await using TestServer server = await StartAsync(maxTime: TimeSpan.FromHours(1), nodeTime: time);
+        await using RedisTestServer server = await StartAsync(maxTime: TimeSpan.FromHours(1), nodeTime: time);
         await server.RunElsewhereAsync("RPUSH jobs a");
         await server.RunElsewhereAsync("BLPOP jobs 0", attemptId: "0/lost");
         var large = new CommandRequest(
@@ -241,7 +241,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_large_write_is_done_although_its_client_has_gone()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire other = await server.ConnectAsync();
         _gate.Close();
         using (Wire large = await server.ConnectAsync())
@@ -257,7 +257,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_command_that_waited_for_another_large_one_is_tried_as_a_normal_one_again()
     {
-        await using TestServer server = await StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await StartAsync(store: node => new SlowStore(node)
         {
             // The other client's large command has done the work meanwhile.
             OnWrite = async request =>
@@ -289,7 +289,7 @@ public sealed class LargeCommandTests
     )
     {
         var time = new TestTime();
-        await using TestServer server = await StartAsync(maxBytes: 24 * MiB, nodeTime: time);
+        await using RedisTestServer server = await StartAsync(maxBytes: 24 * MiB, nodeTime: time);
         var large = new CommandRequest(
             [
                 [TestCommands.Parse("INCR n")],
@@ -332,7 +332,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_script_that_changes_many_undeclared_keys_invalidates_all_tracked_keys_before_its_reply()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("HELLO 3", "CLIENT TRACKING ON", "GET other");
 
@@ -344,7 +344,7 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_script_sees_its_own_changes_on_each_page_of_a_scan()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync($"MSET {string.Join(' ', Enumerable.Range(1000, 2500).Select(static i => $"k{i} v"))}");
 
@@ -364,14 +364,14 @@ public sealed class LargeCommandTests
 
     private static string FillOf(int mebibytes) => $"{Eval(Fill)} {mebibytes}";
 
-    private Task<TestServer> StartAsync(
+    private Task<RedisTestServer> StartAsync(
         TimeSpan? maxTime = null,
         long maxBytes = 128 * MiB,
         TimeProvider? nodeTime = null,
         Func<Node, IDiststore>? store = null,
         TimeProvider? portTime = null
     ) =>
-        TestServer.StartAsync(
+        RedisTestServer.StartAsync(
             settings: usual =>
                 usual with
                 {

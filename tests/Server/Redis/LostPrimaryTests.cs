@@ -12,7 +12,7 @@ public sealed class LostPrimaryTests
     public async Task A_pause_before_the_first_ping_does_not_count_as_a_lost_primary()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(nodeTime: time);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: time);
 
         time.Advance(TimeSpan.FromSeconds(5));
 
@@ -23,11 +23,11 @@ public sealed class LostPrimaryTests
     public async Task They_pass_until_the_failover_timeout()
     {
         var client = new FakeListener(_cluster.RedisServices);
-        _cluster.TimeWithoutPrimary = TestServer.Times.FailoverTimeout - WaitTimes.RetryPause;
+        _cluster.TimeWithoutPrimary = RedisTestServer.Times.FailoverTimeout - WaitTimes.RetryPause;
         Assert.Equal("+PONG", await client.AskAsync("PING"));
         Assert.Contains("loading:0", await client.AskAsync("INFO persistence"), StringComparison.Ordinal);
 
-        _cluster.TimeWithoutPrimary = TestServer.Times.FailoverTimeout;
+        _cluster.TimeWithoutPrimary = RedisTestServer.Times.FailoverTimeout;
 
         Assert.StartsWith("-LOADING ", await client.AskAsync("PING"), StringComparison.Ordinal);
         Assert.Contains("loading:1", await client.AskAsync("INFO persistence"), StringComparison.Ordinal);

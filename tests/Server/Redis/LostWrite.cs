@@ -39,7 +39,7 @@ internal sealed class LostWrite(TestTime portTime, Predicate<CommandRequest> isL
 
         if (request.IsRepeat && !_mayFence.Task.IsCompleted)
         {
-            portTime.Advance(TestServer.Times.MaxWait);
+            portTime.Advance(RedisTestServer.Times.MaxWait);
             await _mayFence.Task;
         }
 

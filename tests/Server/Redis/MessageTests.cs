@@ -15,7 +15,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_subscriber_of_RESP2_gets_the_messages_of_its_channels_and_patterns()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire subscriber = await server.ConnectAsync(),
             publisher = await server.ConnectAsync();
 
@@ -55,7 +55,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_subscriber_of_RESP3_can_send_any_command_until_RESET_ends_its_subscriptions()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("HELLO 3");
 
@@ -70,7 +70,7 @@ public sealed class MessageTests
     [Fact]
     public async Task Shard_channels_are_apart_from_channels_and_patterns()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire subscriber = await server.ConnectAsync();
         using Wire publisher = await server.ConnectAsync();
 
@@ -93,7 +93,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_transaction_publishes_only_if_it_runs()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire subscriber = await server.ConnectAsync();
         using Wire publisher = await server.ConnectAsync();
         await subscriber.SendAsync("SUBSCRIBE a", "SSUBSCRIBE a");
@@ -110,7 +110,7 @@ public sealed class MessageTests
     [Fact]
     public async Task CLIENT_REPLY_suppresses_replies_but_no_pushes()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("HELLO 3");
         string[] skipped = ["CLIENT REPLY SKIP", "INCR n", "INCR n"];
@@ -124,7 +124,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_poll_whose_reply_is_lost_gets_the_same_messages_and_none_arrives_twice()
     {
-        await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: static node => new SlowStore(node)
         {
             OnExchange = async request =>
             {
@@ -149,7 +149,7 @@ public sealed class MessageTests
     public async Task A_process_that_does_not_poll_holds_up_no_publisher_for_long_and_then_catches_up()
     {
         var resumed = new TaskCompletionSource();
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
             {
@@ -173,7 +173,7 @@ public sealed class MessageTests
     public async Task A_gap_disconnects_the_subscribers_and_the_next_one_begins_anew()
     {
         var gap = new TaskCompletionSource<Reply<MessageReply>>();
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
                 request.IsUrgent || gap.Task.IsCompleted ? await node.CallBrokerAsync(request) : await gap.Task,
@@ -197,7 +197,7 @@ public sealed class MessageTests
     {
         var lost = new LostWrite(new TestTime(), static _ => true) { HasRun = hasRun };
         lost.LetFencePass();
-        await using TestServer server = await TestServer.StartAsync(store: lost.StoreOf);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: lost.StoreOf);
         using Wire subscriber = await server.ConnectAsync();
         using Wire publisher = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
@@ -212,7 +212,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_full_store_takes_messages()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = 1000,
@@ -231,7 +231,7 @@ public sealed class MessageTests
     public async Task Behind_16_MiB_of_unconfirmed_messages_only_PUBLISH_waits()
     {
         // The clock of the node stands still, so the session stays open. This port does not wait for it.
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             nodeTime: new TestTime { HasSystemTimers = true },
             store: static node => new SlowStore(node)
             {
@@ -256,7 +256,9 @@ public sealed class MessageTests
     [Fact]
     public async Task Beyond_4096_sessions_a_process_gets_its_messages_but_no_publisher_waits_for_it()
     {
-        await using TestServer server = await TestServer.StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            nodeTime: new TestTime { HasSystemTimers = true }
+        );
         MessageRequest[] polls =
         [
             .. Enumerable
@@ -283,7 +285,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_subscriber_that_does_not_read_is_disconnected_at_its_bound_and_others_get_all()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire stuck = await server.ConnectAsync(),
             reader = await server.ConnectAsync(),
@@ -306,7 +308,9 @@ public sealed class MessageTests
     [Fact]
     public async Task At_the_limit_of_connections_a_subscriber_stays()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 2);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxConnections = 2
+        );
         using Wire subscriber = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
         using Wire idle = await server.ConnectAsync();
@@ -320,7 +324,7 @@ public sealed class MessageTests
     [Fact]
     public async Task A_subscriber_with_costly_patterns_is_disconnected_instead_of_all()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire costly = await server.ConnectAsync(),
             other = await server.ConnectAsync(),
             publisher = await server.ConnectAsync();
@@ -339,7 +343,7 @@ public sealed class MessageTests
     [Fact]
     public async Task Patterns_have_a_limit_and_a_closed_connection_frees_its_share()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire greedy = await server.ConnectAsync(),
             other = await server.ConnectAsync();
 

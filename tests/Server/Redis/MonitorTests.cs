@@ -19,7 +19,7 @@ public sealed partial class MonitorTests
             TokenFileFolder.Line("shop", "write", "secret"),
             TokenFileFolder.Line("root", "admin", "a")
         );
-        await using TestServer server = await TestServer.StartAsync(options =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
             options.TokensFile = TokensFile.Open(tokens.File)
         );
         using Wire monitor = await server.ConnectAsync();

@@ -19,7 +19,7 @@ public sealed class MonitoringTests
     [Fact]
     public async Task INFO_counts_keys_bytes_clients_and_commands()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static settings =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static settings =>
             settings with
             {
                 DataMaxBytes = 5 << 20,
@@ -61,7 +61,7 @@ public sealed class MonitoringTests
     [Fact]
     public async Task INFO_counts_hits_misses_calls_and_errors()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string script = Wire.Quote("redis.call('get', 'a') return {err = 'MINE made up'}");
         await client.SendAsync("SET a 1", "HSET h f 1", "GET a", "MULTI", "GET a", "EXISTS no", "EXEC");
@@ -88,7 +88,7 @@ public sealed class MonitoringTests
     [Fact]
     public async Task INFO_has_the_expired_keys_and_the_peak_of_the_cluster()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync($"MSET a {new string('x', 24)} b {new string('x', 74)}");
         await client.AskAsync("PEXPIRE b 100");
@@ -103,7 +103,7 @@ public sealed class MonitoringTests
     public async Task INFO_has_the_bytes_and_the_rate_of_this_process()
     {
         var time = new TestTime { HasSystemTimers = true };
-        await using TestServer server = await TestServer.StartAsync(portTime: time);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Repeat("PING", 100));
         time.Advance(TimeSpan.FromSeconds(2));
@@ -141,7 +141,7 @@ public sealed class MonitoringTests
     [InlineData("RESTORE a 0 x", "-ERR this server lacks the format of DUMP")]
     public async Task The_commands_of_tools_get_an_answer_or_a_reason(string command, string reply)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         Assert.StartsWith(reply, await client.AskAsync(command), StringComparison.Ordinal);
@@ -152,7 +152,7 @@ public sealed class MonitoringTests
     {
         var time = new TestTime();
         Task never = new TaskCompletionSource().Task;
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             store: node => new SlowStore(node) { BeforeList = _ => never },
             portTime: time
         );
@@ -177,7 +177,7 @@ public sealed class MonitoringTests
     [Fact]
     public async Task CLIENT_lists_unblocks_and_kills_connections()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire admin = await server.ConnectAsync();
         await admin.AskAsync("PING");
         using Wire worker = await server.ConnectAsync();
@@ -223,7 +223,7 @@ public sealed class MonitoringTests
         );
 
         // The port's clock stands still. Otherwise a busy machine would make other commands slow too.
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             options => options.TokensFile = TokensFile.Open(tokens.File),
             portTime: new TestTime { HasSystemTimers = true }
         );
@@ -266,7 +266,7 @@ public sealed class MonitoringTests
             return Task.CompletedTask;
         }
 
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             store: node => new SlowStore(node) { BeforeWrite = (_, token) => WaitAsync(token) },
             portTime: time
         );
@@ -338,7 +338,7 @@ public sealed class MonitoringTests
     [Fact]
     public async Task MEMORY_and_OBJECT_describe_small_and_paged_keys()
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: 512);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: 512);
         using Wire client = await server.ConnectAsync();
         string elements = string.Join(' ', Enumerable.Repeat(new string('x', 100), 3000));
         await client.SendAsync("SET text hello", "RPUSH short a", $"RPUSH long {elements}");
@@ -365,7 +365,7 @@ public sealed class MonitoringTests
     [Fact]
     public async Task RANDOMKEY_reaches_all_parts_of_its_database_and_skips_the_others()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string pairs = string.Join(' ', Enumerable.Range(1000, 1000).Select(static number => $"{number} v"));
         await client.SendAsync("SELECT 1", $"MSET {pairs}");

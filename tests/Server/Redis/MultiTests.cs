@@ -14,7 +14,7 @@ public sealed class MultiTests
     [InlineData("WATCH w", "EXEC", true)]
     public async Task The_session_changes_only_if_the_transaction_runs(string before, string end, bool runs)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
@@ -28,7 +28,7 @@ public sealed class MultiTests
     [Fact]
     public async Task A_subcommand_with_a_wrong_number_of_arguments_aborts_the_transaction()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         IEnumerable<string> commands = SessionCommands
             .Table.All.SelectMany(static spec => spec.Subcommands?.All ?? [])

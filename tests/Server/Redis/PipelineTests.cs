@@ -15,7 +15,7 @@ public sealed class PipelineTests
     public async Task A_pipeline_is_one_request_with_one_entry_for_each_key()
     {
         var requests = new List<WriteResult>();
-        await using TestServer server = await StartAsync(
+        await using RedisTestServer server = await StartAsync(
             async (node, request) =>
             {
                 requests.Add(await node.WriteAsync(request));
@@ -43,7 +43,7 @@ public sealed class PipelineTests
     [InlineData(1_000_000, "EVAL redis.call('incr','n')return(redis.call('get','value')) 0")]
     public async Task A_pipeline_whose_answer_was_lost_gets_its_replies_and_counts_once(int valueBytes, string commands)
     {
-        await using TestServer server = await StartAsync(
+        await using RedisTestServer server = await StartAsync(
             static async (node, request) =>
                 await node.WriteAsync(request) is var result && request.IsRepeat
                     ? result
@@ -62,7 +62,7 @@ public sealed class PipelineTests
     public async Task An_attempt_that_arrives_after_its_fence_does_nothing()
     {
         CommandRequest? late = null;
-        await using TestServer server = await StartAsync(
+        await using RedisTestServer server = await StartAsync(
             async (node, request) => (late ??= request) == request ? SlowStore.Unknown : await node.WriteAsync(request)
         );
         await server.Node.WriteAsync(new Write("lock", [1]));
@@ -78,7 +78,7 @@ public sealed class PipelineTests
     public async Task An_attempt_that_arrives_after_its_record_has_expired_does_nothing()
     {
         var attempts = new List<CommandRequest>();
-        await using TestServer server = await StartAsync(
+        await using RedisTestServer server = await StartAsync(
             (node, request) =>
             {
                 attempts.Add(request);
@@ -101,7 +101,7 @@ public sealed class PipelineTests
     public async Task A_pipeline_whose_position_expires_after_a_lost_answer_stays_unknown_and_is_fenced()
     {
         int attempts = 0;
-        await using TestServer server = await StartAsync(
+        await using RedisTestServer server = await StartAsync(
             async (node, request) =>
             {
                 WriteResult result = await node.WriteAsync(request);
@@ -124,7 +124,7 @@ public sealed class PipelineTests
     {
         var time = new TestTime { Runs = true };
         var lost = new LostWrite(time, static _ => true);
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             settings: usual => hasPositionExpired ? usual with { ShortIdempotencyRetention = TimeSpan.Zero } : usual,
             portTime: time,
             store: lost.StoreOf
@@ -150,10 +150,14 @@ public sealed class PipelineTests
     {
         int requests = 0;
         var time = new TestTime { Runs = true };
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request => ++requests == 1 ? SlowStore.RefuseForGood(time) : await node.WriteAsync(request),
-        });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: time,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                    ++requests == 1 ? SlowStore.RefuseForGood(time) : await node.WriteAsync(request),
+            }
+        );
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("SET a 1", "PUBLISH a b", "GET a", "PING", "SET b 1");
@@ -169,7 +173,7 @@ public sealed class PipelineTests
     [Fact]
     public async Task A_watched_key_that_was_set_and_deleted_prevents_the_transaction()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync(),
             other = await server.ConnectAsync();
         await client.AskAsync("WATCH a");
@@ -183,7 +187,7 @@ public sealed class PipelineTests
     [Fact]
     public async Task Both_protocols_have_one_quota_and_writes_that_store_no_more_pass()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = 100_000,
@@ -214,7 +218,7 @@ public sealed class PipelineTests
     public async Task After_a_slow_command_the_next_request_has_its_time_as_the_expected_cost()
     {
         var requests = new List<CommandRequest>();
-        await using TestServer server = await StartAsync(
+        await using RedisTestServer server = await StartAsync(
             async (node, request) =>
             {
                 requests.Add(request);
@@ -251,7 +255,7 @@ public sealed class PipelineTests
     public async Task Only_the_reads_that_need_pages_go_to_the_primary_and_they_share_a_query(bool usesLocalCache)
     {
         var reads = new List<CommandRequest>();
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnQuery = request =>
             {
@@ -278,7 +282,7 @@ public sealed class PipelineTests
     [InlineData("GETSET text new")]
     public async Task At_the_memory_limit_the_reply_of_a_write_is_kept(string commands)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         var client = new FakeListener(server.Services.GetRequiredService<RedisServices>());
         string value = new('x', 1000);
         await client.AskAsync($"SET text {value}");
@@ -294,11 +298,11 @@ public sealed class PipelineTests
         Assert.EndsWith(value, reply, StringComparison.Ordinal);
     }
 
-    private static Task<TestServer> StartAsync(
+    private static Task<RedisTestServer> StartAsync(
         Func<Node, CommandRequest, Task<WriteResult>> write,
         bool forgetsAtOnce = false
     ) =>
-        TestServer.StartAsync(
+        RedisTestServer.StartAsync(
             settings: usual => forgetsAtOnce ? usual with { ShortIdempotencyRetention = TimeSpan.Zero } : usual,
             store: node => new SlowStore(node) { OnWrite = request => write(node, request) }
         );

@@ -17,14 +17,14 @@ public sealed class QueryTests : IAsyncLifetime
     private readonly ConcurrentQueue<int> _pipelineCounts = new(); // of each query
     private int _slowRequests;
     private int _tooCostly; // the pipelines that the quick thread has given up
-    private TestServer _server = null!;
+    private RedisTestServer _server = null!;
 
     public QueryTests() => _levels = [new(_nodeTime), new(_nodeTime)];
 
     public async Task InitializeAsync()
     {
         int threads = 0;
-        _server = await TestServer.StartAsync(
+        _server = await RedisTestServer.StartAsync(
             settings: usual => usual with { ReplyTimeout = Eventually.Timeout },
             services: usual => usual with { NewQueryThread = () => _levels[threads++ % _levels.Length] },
             store: node => new SlowStore(node)

@@ -16,7 +16,7 @@ public sealed class ScanTests
     [Fact]
     public async Task A_cursor_survives_the_numbers_of_Lua_and_works_in_scripts_and_on_any_connection()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire first = await server.ConnectAsync();
         using Wire second = await server.ConnectAsync(usesLocalCache: true);
         await first.AskAsync($"MSET {Pairs(2500)}");
@@ -66,7 +66,7 @@ public sealed class ScanTests
     public async Task The_scans_of_database_0_jump_over_the_other_databases()
     {
         var read = new HashSet<string>(); // one query at a time adds to it
-        await using TestServer server = await TestServer.StartAsync(disk: store => Spy.On(store, OnResult));
+        await using RedisTestServer server = await RedisTestServer.StartAsync(disk: store => Spy.On(store, OnResult));
         using Wire client = await server.ConnectAsync();
         string fill = $"MSET {Pairs(1100)}";
         await client.SendAsync(
@@ -104,7 +104,7 @@ public sealed class ScanTests
     [InlineData(600, 10)]
     public async Task A_scan_of_more_than_128_elements_heeds_its_count(int count, int pageLength)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string[] names = Names(count);
         await client.SendAsync(
@@ -138,7 +138,7 @@ public sealed class ScanTests
     public async Task DBSIZE_and_KEYS_see_exactly_the_writes_before_them(bool isTransaction)
     {
         const string Commands = "SET a 1|SET kept 2|DBSIZE|KEYS *|DEL old|MOVE a 1|DBSIZE|KEYS *|SET b 1";
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("MSET kept 1 old 1");
 

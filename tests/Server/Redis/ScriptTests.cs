@@ -57,7 +57,7 @@ public sealed class ScriptTests
     [InlineData("\u001bLua", "-ERR Error compiling script")]
     public async Task A_script_returns(string script, string expected)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         Assert.StartsWith(expected, await AskInTimeAsync(client, Eval(script, "1 k 7")), StringComparison.Ordinal);
@@ -66,7 +66,7 @@ public sealed class ScriptTests
     [Fact]
     public async Task Each_session_command_works_in_a_script_or_is_not_allowed_there()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         List<string> others = [];
         foreach (CommandSpec command in SessionCommands.Table.All.Except(DataCommands.Table.All))
@@ -116,7 +116,7 @@ public sealed class ScriptTests
     [Fact]
     public async Task The_scripts_of_a_transaction_share_one_limit_of_time()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync([
@@ -136,7 +136,7 @@ public sealed class ScriptTests
     public async Task A_script_that_fails_keeps_its_writes_and_stays_stored()
     {
         const string Script = "redis.call('incr', 'a'); error('no')";
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(Eval(Script, "0"), $"EVALSHA {DigestOf(Script)} 0", "GET a");
@@ -147,7 +147,7 @@ public sealed class ScriptTests
     [Fact]
     public async Task Scripts_and_commands_on_a_hot_key_count_each_once()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
 
         string[][] replies = await Task.WhenAll(
             Enumerable
@@ -169,7 +169,7 @@ public sealed class ScriptTests
     public async Task A_script_whose_answer_is_lost_takes_effect_once()
     {
         int attempts = 0;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnWrite = async request =>
             {
@@ -188,7 +188,7 @@ public sealed class ScriptTests
     [Fact]
     public async Task A_transaction_finds_a_missing_script_after_its_EVAL()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string byDigest = $"EVALSHA {DigestOf("return(7)")} 0";
 
@@ -202,7 +202,7 @@ public sealed class ScriptTests
     public async Task Scripts_are_stored_apart_from_the_keys_until_they_are_flushed()
     {
         const string Digest = "b534286061d4b9e4026607613b95c06c06015ae8";
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(allowsFlush: true);
         using Wire client = await server.ConnectAsync();
         string run = $"EVALSHA {Digest.ToUpperInvariant()} 0";
 
@@ -223,7 +223,7 @@ public sealed class ScriptTests
     [Fact]
     public async Task Only_unused_scripts_of_EVAL_are_dropped()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("EVAL --unused 0", "EVAL --used 0", "EVAL --loaded 0", "SCRIPT LOAD --loaded");
 
@@ -254,7 +254,7 @@ public sealed class ScriptTests
             until cursor == '0'
             return {count, pages, #redis.call('keys', '*')}
             """;
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await client.AskAsync($"MSET {string.Join(' ', Enumerable.Range(0, 2500).Select(static i => $"k{i} 1"))}");
 

@@ -8,7 +8,7 @@ public sealed class SelectTests
     [Fact]
     public async Task StackExchange_Redis_can_select_its_database_behind_a_script()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("MULTI", "EVAL return(7) 0", "SELECT 0", "INCR n", "EXEC");
@@ -19,7 +19,7 @@ public sealed class SelectTests
     [Fact]
     public async Task It_applies_to_the_rest_of_the_transaction_and_to_later_commands()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
@@ -43,7 +43,7 @@ public sealed class SelectTests
     [InlineData("DEL a", "EVAL return(7) 0", "EXEC")]
     public async Task It_has_no_effect_if_the_transaction_does_not_run(string before, string inside, string end)
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         await client.SendAsync("SET a 1", "WATCH a", before, "MULTI", "SELECT 2", inside, end, "SET b 1");

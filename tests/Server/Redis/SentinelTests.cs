@@ -25,7 +25,7 @@ public sealed class SentinelTests
     [Fact]
     public async Task The_first_query_elects_and_a_node_without_an_address_names_that_of_the_connection()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         Assert.Null(server.Node.KnownView);
 
@@ -39,7 +39,7 @@ public sealed class SentinelTests
     [InlineData(3, "%", true)]
     public async Task Both_ports_name_the_primary_and_the_other_nodes(int protocol, string map, bool usesLocalCache)
     {
-        await using TestServer server = await StartAsync(AtSecond);
+        await using RedisTestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync(usesLocalCache);
         await client.AskAsync($"HELLO {protocol}");
 
@@ -80,7 +80,7 @@ public sealed class SentinelTests
     public async Task Only_a_node_on_loopback_names_a_loopback_address(string own, string master, bool listsOther)
     {
         const string Local = "redis://127.1.2.3:6382";
-        await using TestServer server = await StartAsync(AtSecond with { Primary = Local, Others = [Local] }, own);
+        await using RedisTestServer server = await StartAsync(AtSecond with { Primary = Local, Others = [Local] }, own);
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal(master, await client.AskAsync(AskMaster));
@@ -93,7 +93,7 @@ public sealed class SentinelTests
     [InlineData("CONFIG GET databases", "standalone")]
     public async Task Only_a_connection_that_begins_with_SENTINEL_is_in_that_mode(string first, string mode)
     {
-        await using TestServer server = await StartAsync(AtSecond);
+        await using RedisTestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(first, "SENTINEL masters", "INFO server");
@@ -106,7 +106,7 @@ public sealed class SentinelTests
     [InlineData("shop", "[[name mymaster ")]
     public async Task Only_RedisInsight_finds_no_Sentinel(string name, string reply)
     {
-        await using TestServer server = await StartAsync(AtSecond);
+        await using RedisTestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
 
         // RedisInsight sends these commands when a user adds a database.
@@ -126,7 +126,7 @@ public sealed class SentinelTests
     {
         var brokerSessionEnds = new TaskCompletionSource<Reply<MessageReply>>();
         int requests = 0;
-        await using TestServer server = await StartAsync(AtSecond, onExchange: _ =>
+        await using RedisTestServer server = await StartAsync(AtSecond, onExchange: _ =>
             Interlocked.Increment(ref requests) == 1
                 ? Task.FromResult<Reply<MessageReply>>(new MessageReply(Messages: []))
                 : brokerSessionEnds.Task
@@ -156,7 +156,7 @@ public sealed class SentinelTests
     [Fact]
     public async Task Events_are_sent_for_the_default_name_and_at_most_16_others()
     {
-        await using TestServer server = await StartAsync(AtSecond);
+        await using RedisTestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Range(0, 100).Select(static i => $"SENTINEL master name-{i}"));
         await client.SendAsync("SUBSCRIBE +switch-master", "SUBSCRIBE -sdown");
@@ -174,7 +174,7 @@ public sealed class SentinelTests
             TokenFileFolder.Line("reader", "read", "r"),
             TokenFileFolder.Line("shop", "write", "s")
         );
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             options => options.TokensFile = TokensFile.Open(tokens.File),
             store: node => _store = new SlowStore(node) { Locations = AtSecond },
             announced: Own
@@ -201,7 +201,7 @@ public sealed class SentinelTests
     [Fact]
     public async Task A_name_cannot_put_an_address_into_an_event()
     {
-        await using TestServer server = await StartAsync(AtSecond);
+        await using RedisTestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
         string forged = Wire.Quote("mymaster 10.0.0.2 6380 thief.test 6379");
         await client.SendAsync($"SENTINEL master {forged}", AskMaster, "SUBSCRIBE +switch-master");
@@ -220,7 +220,7 @@ public sealed class SentinelTests
     [Fact]
     public async Task A_node_without_a_primary_names_none_and_disconnects_the_clients_of_one_port_once()
     {
-        await using TestServer server = await StartAsync(AtSecond);
+        await using RedisTestServer server = await StartAsync(AtSecond);
         using Wire client = await server.ConnectAsync();
         using Wire cacheClient = await server.ConnectAsync(usesLocalCache: true);
         using Wire subscriber = await server.ConnectAsync();
@@ -254,7 +254,7 @@ public sealed class SentinelTests
             TokenFileFolder.Line("shop", "read", "s") + " shop/",
             TokenFileFolder.Line("root", "admin", "a")
         );
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             options => options.TokensFile = TokensFile.Open(tokens.File),
             announced: Own
         );
@@ -290,12 +290,12 @@ public sealed class SentinelTests
         Assert.Equal("_", await client.AskAsync(AskMaster));
     }
 
-    private Task<TestServer> StartAsync(
+    private Task<RedisTestServer> StartAsync(
         RedisLocations locations,
         string? own = null,
         Func<MessageRequest, Task<Reply<MessageReply>>>? onExchange = null
     ) =>
-        TestServer.StartAsync(
+        RedisTestServer.StartAsync(
             store: node =>
             {
                 _store = new SlowStore(node) { Locations = locations, OnExchange = onExchange };

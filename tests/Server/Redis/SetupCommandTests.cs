@@ -19,11 +19,15 @@ public sealed class SetupCommandTests
     [InlineData("SCRIPT LOAD return(1)")]
     public async Task Without_a_primary_the_connection_is_closed_after_the_earlier_replies(string command)
     {
-        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
-        {
-            OnExchange = static _ => Task.FromResult<Reply<MessageReply>>(Refusal.Unavailable("no master")),
-            OnWrite = static _ => Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
-        });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: _time,
+            store: node => new SlowStore(node)
+            {
+                OnExchange = static _ => Task.FromResult<Reply<MessageReply>>(Refusal.Unavailable("no master")),
+                OnWrite = static _ =>
+                    Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
+            }
+        );
         using Wire client = await server.ConnectAsync();
         await client.WriteAsync(Wire.Encode("ECHO before") + Wire.Encode(command) + Wire.Encode("ECHO after"));
 
@@ -35,7 +39,7 @@ public sealed class SetupCommandTests
     public async Task A_subscription_waits_for_a_primary()
     {
         int polls = 0;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
                 ++polls == 1 ? Refusal.Unavailable("no master") : await node.CallBrokerAsync(request),
@@ -49,11 +53,14 @@ public sealed class SetupCommandTests
     public async Task They_run_behind_a_command_that_has_failed_and_other_commands_do_not()
     {
         var time = new TestTime { Runs = true };
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
-                request.ListKeys() is ["fails"] ? SlowStore.RefuseForGood(time) : await node.WriteAsync(request),
-        });
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: time,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                    request.ListKeys() is ["fails"] ? SlowStore.RefuseForGood(time) : await node.WriteAsync(request),
+            }
+        );
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("HELLO 3");
 
@@ -78,7 +85,7 @@ public sealed class SetupCommandTests
     [Fact]
     public async Task Without_memory_they_are_answered_or_the_connection_is_closed()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         memory.Occupy(memory.MaxBytes);
         using Wire client = await server.ConnectAsync();

@@ -56,7 +56,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Returns a refusal, and moves the port's clock so that the sender gives up.</summary>
     public static WriteResult RefuseForGood(TestTime portTime)
     {
-        portTime.Advance(TestServer.Times.MaxWait);
+        portTime.Advance(RedisTestServer.Times.MaxWait);
         return NoMaster;
     }
 

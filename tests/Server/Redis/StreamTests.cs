@@ -146,7 +146,7 @@ public sealed class StreamTests
     public async Task Workers_get_a_part_of_a_backlog_that_exceeds_the_limit_of_a_reply()
     {
         const int Entries = 17; // of 1 MiB each, which is more than a normal reply may have
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string large = new('x', 1 << 20);
         await client.AskAsync("XGROUP CREATE s g 0 MKSTREAM");
@@ -197,7 +197,7 @@ public sealed class StreamTests
     [Fact]
     public async Task A_paged_stream_is_copied_renamed_and_scanned_with_its_groups_even_without_entries()
     {
-        await using TestServer server = await TestServer.StartAsync(pageBytes: SmallPageBytes);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(pageBytes: SmallPageBytes);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Range(1, 50).Select(static i => $"XADD s {i} f v"));
         await client.SendAsync("SET other x", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >");
@@ -220,7 +220,7 @@ public sealed class StreamTests
     [Fact]
     public async Task Scripts_and_transactions_use_streams_and_never_block()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
@@ -248,7 +248,7 @@ public sealed class StreamTests
     [Fact]
     public async Task Workers_can_start_and_drain_a_stream_in_a_full_store()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
             usual with
             {
                 DataMaxBytes = 100_000,
@@ -269,7 +269,7 @@ public sealed class StreamTests
     [Trait("Category", "nightly")]
     public async Task A_million_entries_can_be_pending_and_are_trimmed_and_dropped_by_single_commands()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string add = Wire.Quote("for i = 1, 1000 do redis.call('xadd', 's', '1-*', 'job', ARGV[1]) end");
         await client.AskAsync("XGROUP CREATE s g 0 MKSTREAM");

@@ -18,7 +18,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_key_that_was_read_is_invalidated_once_whoever_changes_it_and_when_it_expires()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
         await client.SendAsync("MGET a b", "SELECT 1", "MULTI", "HGET c f", "EXEC");
 
@@ -40,7 +40,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task The_invalidation_of_a_write_of_this_process_follows_the_replies_at_once()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
         _isCutOff = true;
 
@@ -51,7 +51,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task Invalidations_do_not_wait_for_the_end_of_a_long_pipeline()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server),
             other = await server.ConnectAsync();
         string[] keys = [.. Enumerable.Range(0, 500).Select(static i => $"k{i}")];
@@ -74,7 +74,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task The_keys_of_a_script_are_tracked()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
 
         Assert.Equal(
@@ -86,7 +86,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_key_that_a_script_changes_without_declaring_it_is_invalidated_at_once()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
         await client.AskAsync("GET a");
         _isCutOff = true;
@@ -98,7 +98,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_client_drops_all_keys_while_the_process_cannot_learn_of_changes()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
         _isCutOff = true;
         _time.Advance(TimeSpan.FromSeconds(2));
@@ -112,7 +112,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_broadcast_is_redirected_to_a_subscriber_of_RESP2()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync(),
             subscriber = await server.ConnectAsync();
         string id = (await subscriber.SendAsync("CLIENT ID", "SUBSCRIBE __redis__:invalidate"))[0][1..];
@@ -138,7 +138,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task Invalidations_are_redirected_to_an_idle_connection_of_RESP3()
     {
-        await using TestServer server = await StartAsync();
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
         using Wire target = await server.ConnectAsync();
         string track = $"CLIENT TRACKING ON REDIRECT {(await target.AskAsync("CLIENT ID"))[1..]}";
@@ -183,7 +183,8 @@ public sealed class TrackingTests
         }
     }
 
-    private Task<TestServer> StartAsync() => TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
+    private Task<RedisTestServer> StartAsync() =>
+        RedisTestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
             OnPoll = async request =>
             {
@@ -194,7 +195,7 @@ public sealed class TrackingTests
         });
 
     // The first write elects the masters. Tracking begins after its invalidation.
-    private async Task<Wire> TrackAsync(TestServer server)
+    private async Task<Wire> TrackAsync(RedisTestServer server)
     {
         Wire client = await server.ConnectAsync(usesLocalCache: true);
         Assert.Equal("+OK", (await client.SendAsync("SET first 1", "HELLO 3", "CLIENT TRACKING ON"))[^1]);

@@ -33,7 +33,7 @@ public sealed class UnackedPopTests
     public async Task The_elements_of_a_dead_process_go_back_to_their_ends_also_after_a_delete_and_in_a_full_store()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             settings: static usual => usual with { DataMaxBytes = 100_000 },
             nodeTime: time
         );
@@ -64,7 +64,7 @@ public sealed class UnackedPopTests
     [InlineData("ZADD a 1 x", "BZPOPMIN a 0", "zadd")]
     public async Task A_requeue_emits_the_event_of_a_push(string push, string pop, string expected)
     {
-        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
         await client.SendAsync(push, "CONFIG SET notify-keyspace-events Klz");
@@ -92,7 +92,7 @@ public sealed class UnackedPopTests
         };
         listener.SetMeasurementEventCallback<long>((_, value, _, _) => Interlocked.Add(ref requeued, value));
         listener.Start();
-        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime, meters: meters);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _nodeTime, meters: meters);
         await server.RunElsewhereAsync("RPUSH a x y");
         await server.RunElsewhereAsync("BLPOP a 0", attemptId: "0/a");
         await server.RunElsewhereAsync("BLPOP a 0", attemptId: "0/b");
@@ -106,7 +106,7 @@ public sealed class UnackedPopTests
     [Fact]
     public async Task A_member_that_was_added_again_keeps_its_new_score_and_the_log_says_so()
     {
-        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("ZADD z 1 a 2 b");
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
@@ -123,7 +123,7 @@ public sealed class UnackedPopTests
     [InlineData(4, 900_000, 2)]
     public async Task A_pop_takes_only_what_one_step_can_put_back(int count, int bytes, int expected)
     {
-        await using TestServer server = await TestServer.StartAsync(nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync(Enumerable.Range(0, count).Select(i => $"ZADD z {i} {i}{new string('x', bytes)}"));
 
@@ -137,7 +137,7 @@ public sealed class UnackedPopTests
     [Fact]
     public async Task A_flush_deletes_the_unacked_pops_of_its_database_in_steps()
     {
-        await using TestServer server = await TestServer.StartAsync(allowsFlush: true, nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(allowsFlush: true, nodeTime: _nodeTime);
         using Wire client = await server.ConnectAsync();
         foreach (string id in (string[])["0/a", "10/a", "1/a", "1/b", "1/c", "1/d", "1/e", "1/f"])
         {
@@ -161,7 +161,9 @@ public sealed class UnackedPopTests
         using TrialAuthority authority = CertificateFolder.NewAuthority();
         using var folder = new CertificateFolder(authority);
         using X509Certificate2 expected = X509Certificate2.CreateFromPem(File.ReadAllText(folder.Certificate.Path));
-        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open(checksPeers: false));
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            certificates: folder.Open(checksPeers: false)
+        );
 
         // The server's socket takes the whole reply, but the client's has no room for it.
         const int Bytes = 30_000;
@@ -214,7 +216,7 @@ public sealed class UnackedPopTests
     )
     {
         var time = new TestTime();
-        await using TestServer server = await StartForWorkersAsync(time);
+        await using RedisTestServer server = await StartForWorkersAsync(time);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
@@ -256,7 +258,7 @@ public sealed class UnackedPopTests
     {
         var time = new TestTime();
         var mayEnd = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using TestServer server = await StartForWorkersAsync(time, mayEnd.Task);
+        await using RedisTestServer server = await StartForWorkersAsync(time, mayEnd.Task);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         await popping.SendAsync("RPUSH k a", "BLPOP k 0");
@@ -296,7 +298,7 @@ public sealed class UnackedPopTests
     public async Task A_reset_returns_no_job_if_input_has_followed_the_reply()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
         using Wire other = await server.ConnectAsync();
         using var socket = new TcpClient { LingerState = new LingerOption(enable: true, seconds: 0) };
         await socket.ConnectAsync(IPAddress.Loopback, server.Port);
@@ -315,7 +317,7 @@ public sealed class UnackedPopTests
     public async Task A_process_that_stops_serves_its_workers_until_their_pops_are_decided_and_hands_out_no_more()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
         using Wire worker = await server.ConnectAsync();
         await worker.SendAsync("RPUSH k a b", "BLPOP k 0");
         await WaitUntilHeldAsync(time);
@@ -356,7 +358,7 @@ public sealed class UnackedPopTests
     {
         var time = new TestTime();
         var poll = new TaskCompletionSource<Reply<MessageReply>>();
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             portTime: time,
             nodeTime: _nodeTime,
             store: node => new SlowStore(node)
@@ -407,7 +409,7 @@ public sealed class UnackedPopTests
     public async Task A_job_returns_if_the_node_is_paused_right_after_the_reply_and_the_worker_closes()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
         using Wire worker = await server.ConnectAsync();
         using Wire producer = await server.ConnectAsync();
         await producer.AskAsync("RPUSH k a");
@@ -428,7 +430,7 @@ public sealed class UnackedPopTests
         string job = new('x', 200_000);
         int extended = 0;
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             portTime: time,
             nodeTime: _nodeTime,
             store: node => new SlowStore(node)
@@ -506,7 +508,7 @@ public sealed class UnackedPopTests
             TokenFileFolder.Line("workers", "write", "own"),
             TokenFileFolder.Line("tenant", "write", "other")
         );
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             options => options.TokensFile = TokensFile.Open(tokens.File),
             portTime: time,
             nodeTime: _nodeTime
@@ -546,7 +548,7 @@ public sealed class UnackedPopTests
     public async Task An_element_that_returns_keeps_the_expiry_of_its_key(string add, string pop)
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime);
         using Wire worker = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
         string[] replies = await worker.SendAsync("CLIENT ID", add, "EXPIRE q 3000", "PEXPIRETIME q", pop);
@@ -563,7 +565,7 @@ public sealed class UnackedPopTests
         const int Count = 200;
         int deletions = 0;
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             portTime: time,
             nodeTime: _nodeTime,
             store: node => new SlowStore(node)
@@ -601,7 +603,7 @@ public sealed class UnackedPopTests
     {
         var time = new TestTime { Runs = true };
         var lost = new LostWrite(time, BlockingTests.IsAttempt) { HasRun = hasRun };
-        await using TestServer server = await TestServer.StartAsync(portTime: time, store: lost.StoreOf);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, store: lost.StoreOf);
         using Wire worker = await server.ConnectAsync();
         await worker.AskAsync("RPUSH k a b");
 
@@ -620,8 +622,8 @@ public sealed class UnackedPopTests
     }
 
     // Writes of "waits" and of "fails" wait for a task. The latter then have an unknown outcome.
-    private Task<TestServer> StartForWorkersAsync(TestTime time, Task? mayEnd = null) =>
-        TestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
+    private Task<RedisTestServer> StartForWorkersAsync(TestTime time, Task? mayEnd = null) =>
+        RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
         {
             OnWrite = async request =>
             {
@@ -649,7 +651,7 @@ public sealed class UnackedPopTests
             return time.HasTimer(WaitTimes.PopHold);
         });
 
-    private static Task WaitUntilPopsResolvedAsync(TestServer server, TestTime time) =>
+    private static Task WaitUntilPopsResolvedAsync(RedisTestServer server, TestTime time) =>
         Eventually.TrueAsync(async () =>
         {
             time.FireAll(Tick);

@@ -24,7 +24,7 @@ public sealed class UnreadRepliesTests
     public async Task A_pipeline_that_is_sent_before_any_reply_is_read_gets_all_replies()
     {
         const int Commands = 2000;
-        await using TestServer server = await TestServer.StartAsync(portTime: _time);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: _time);
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
         await client.WriteAsync(Echoes(Commands)).WaitAsync(Eventually.Timeout);
@@ -41,7 +41,7 @@ public sealed class UnreadRepliesTests
     [Fact]
     public async Task Beyond_the_memory_limit_such_a_pipeline_stalls_until_its_connection_is_closed()
     {
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxClientMemory = 4 * MiB,
             portTime: _time
         );
@@ -68,7 +68,9 @@ public sealed class UnreadRepliesTests
         const int Clients = 41;
         const int ReplyBytes = 16_000_000;
         const int Budget = 32 * MiB;
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxClientMemory = Budget);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxClientMemory = Budget
+        );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire good = await server.ConnectAsync();
         string script = Wire.Quote(
@@ -95,7 +97,7 @@ public sealed class UnreadRepliesTests
     {
         const int Commands = 300;
         string value = new('x', 100_000);
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxClientMemory = 8 * MiB,
             portTime: _time
         );
@@ -113,16 +115,19 @@ public sealed class UnreadRepliesTests
     {
         const int Commands = 2000;
         int scans = 0;
-        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
-        {
-            // Answers one command at a time, as the primary does with slow queries.
-            OnQuery = request =>
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: _time,
+            store: node => new SlowStore(node)
             {
-                scans++;
-                _time.Advance(TimeSpan.FromMilliseconds(100));
-                return node.QueryAsync(request with { Pipelines = [request.Pipelines[0][..1]] }).AsTask();
-            },
-        });
+                // Answers one command at a time, as the primary does with slow queries.
+                OnQuery = request =>
+                {
+                    scans++;
+                    _time.Advance(TimeSpan.FromMilliseconds(100));
+                    return node.QueryAsync(request with { Pipelines = [request.Pipelines[0][..1]] }).AsTask();
+                },
+            }
+        );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using (Wire client = await ConnectWithSmallBuffersAsync(server))
         {
@@ -142,7 +147,7 @@ public sealed class UnreadRepliesTests
     {
         const int Clients = 20;
         const int BufferBytes = 400 * 1024; // of one connection, in the node and in the system
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxClientMemory = MiB,
             portTime: _time
         );
@@ -176,7 +181,9 @@ public sealed class UnreadRepliesTests
     [Fact]
     public async Task Replies_inside_a_transaction_count_against_the_memory_limit()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.MaxClientMemory = MiB);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxClientMemory = MiB
+        );
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(["MULTI", .. Enumerable.Repeat("COMMAND", 200), "EXEC", "PING"]);
@@ -187,7 +194,7 @@ public sealed class UnreadRepliesTests
     [Fact]
     public async Task A_message_reaches_all_subscribers_even_if_the_memory_suffices_only_for_a_few_at_once()
     {
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxClientMemory = 4 * MiB,
             portTime: _time
         );
@@ -211,7 +218,7 @@ public sealed class UnreadRepliesTests
     [Fact]
     public async Task A_pipeline_that_has_met_the_memory_limit_goes_on_when_memory_is_free_again()
     {
-        await using TestServer server = await TestServer.StartAsync(
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
             static options => options.MaxClientMemory = 64 * MiB,
             portTime: _time
         );
@@ -238,7 +245,7 @@ public sealed class UnreadRepliesTests
         string.Concat(Enumerable.Range(0, count).Select(static i => Wire.Encode($"ECHO {i}{Padding}")));
 
     // The system would otherwise take megabytes for each connection.
-    private static async Task<Wire> ConnectWithSmallBuffersAsync(TestServer server)
+    private static async Task<Wire> ConnectWithSmallBuffersAsync(RedisTestServer server)
     {
         Wire client = await server.ConnectAsync();
         await client.AskAsync("PING");
@@ -253,7 +260,7 @@ public sealed class UnreadRepliesTests
     }
 
     // Returns how often a command has succeeded.
-    private static long CountCommands(TestServer server, string name)
+    private static long CountCommands(RedisTestServer server, string name)
     {
         IMeterFactory meters = server.Services.GetRequiredService<IMeterFactory>();
         long count = 0;

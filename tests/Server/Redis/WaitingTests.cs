@@ -13,12 +13,12 @@ namespace Diststore.Server.Tests.Redis;
 /// <summary>Commands wait for a primary, and what ends that wait. Tests move the port's clock forward.</summary>
 public sealed class WaitingTests : IAsyncLifetime
 {
-    private static readonly TimeSpan FailoverTimeout = TestServer.Times.FailoverTimeout;
+    private static readonly TimeSpan FailoverTimeout = RedisTestServer.Times.FailoverTimeout;
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private Func<CommandRequest, CancellationToken, Task> _beforeWrite = static (_, _) => Task.CompletedTask;
     private Func<CommandRequest, Task<WriteResult>>? _write;
-    private TestServer _server = null!;
+    private RedisTestServer _server = null!;
     private SlowStore _store = null!;
     private int _attempts; // writes with commands
     private int _probes;
@@ -27,7 +27,7 @@ public sealed class WaitingTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(portTime: _time, store: node =>
+        _server = await RedisTestServer.StartAsync(portTime: _time, store: node =>
             _store = new SlowStore(node)
             {
                 BeforeWrite = (request, cancellation) => BeforeWriteAsync((CommandRequest)request, cancellation),
@@ -115,7 +115,7 @@ public sealed class WaitingTests : IAsyncLifetime
         {
             await TwoProbesAsync();
             Assert.False(first.IsCompleted);
-            _time.Advance(TestServer.Times.MaxWait / 4);
+            _time.Advance(RedisTestServer.Times.MaxWait / 4);
         }
 
         Assert.Equal($"-LOADING nothing was done: {RefusalText.LargeWriteRuns}", await first);

@@ -18,12 +18,12 @@ public sealed class WriteSenderTests : IAsyncLifetime
     private readonly ConcurrentQueue<CommandRequest> _writes = new();
     private readonly ConcurrentQueue<Task<Reply<MessageReply>>> _drains = new();
     private Task<WriteResult>? _nextResult;
-    private TestServer _server = null!;
+    private RedisTestServer _server = null!;
     private FakeWaitingClient _client = null!;
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(
+        _server = await RedisTestServer.StartAsync(
             settings: static usual =>
                 usual with
                 {
@@ -46,7 +46,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
                 return reply;
             },
         };
-        _client = new FakeWaitingClient(TestServer.ServicesOn(store, _time));
+        _client = new FakeWaitingClient(RedisTestServer.ServicesOn(store, _time));
         await SendAsync("SET first 1");
     }
 
@@ -126,7 +126,7 @@ public sealed class WriteSenderTests : IAsyncLifetime
                 return Task.CompletedTask;
             },
         };
-        var client = new FakeWaitingClient(TestServer.ServicesOn(store, _time));
+        var client = new FakeWaitingClient(RedisTestServer.ServicesOn(store, _time));
 
         Assert.Equal(":2", await client.AskAsync("INCR first", isLarge: true));
         Assert.Equal(1, transfers);

@@ -26,7 +26,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>One node in memory with both ports of the Redis protocol.</summary>
-internal sealed class TestServer(WebApplication app, Node node, MemoryStore stored, TestLog log) : IAsyncDisposable
+internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore stored, TestLog log) : IAsyncDisposable
 {
     private const string Name = "test";
 
@@ -47,7 +47,7 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
     /// <summary>The port for the newest values.</summary>
     public int Port => new Uri(app.Urls.First()).Port;
 
-    public static async Task<TestServer> StartAsync(
+    public static async Task<RedisTestServer> StartAsync(
         Action<ServerOptions>? configure = null,
         Func<NodeSettings, NodeSettings>? settings = null,
         bool allowsFlush = false,
@@ -104,7 +104,7 @@ internal sealed class TestServer(WebApplication app, Node node, MemoryStore stor
 
         WebApplication app = builder.Build();
         await app.StartAsync();
-        return new TestServer(app, node, memory, log);
+        return new RedisTestServer(app, node, memory, log);
     }
 
     /// <summary>Returns the services of another process that uses this node through a store.</summary>
