@@ -1,6 +1,8 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Writes;
 
 namespace Diststore.Gateway;

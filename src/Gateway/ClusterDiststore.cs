@@ -4,9 +4,12 @@ using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Reads;
 using Orleans.Serialization;
 

@@ -1,6 +1,4 @@
 using Diststore.Contracts;
-using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Orleans.Concurrency;

@@ -1,8 +1,12 @@
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
+using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Scripts;
 using Diststore.Redis.Types;

@@ -1,5 +1,5 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.Redis;
 

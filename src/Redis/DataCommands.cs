@@ -1,4 +1,9 @@
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
+using Diststore.Redis.Commands.Geo;
+using Diststore.Redis.Commands.Keys;
+using Diststore.Redis.Commands.Streams;
+using Diststore.Redis.Commands.Strings;
 using Diststore.Redis.Scripts;
 using Diststore.Redis.Types;
 

@@ -1,8 +1,12 @@
 using System.Runtime.CompilerServices;
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Reads;
+using Diststore.Storage.Rows;
+using Diststore.Storage.Writes;
 
 namespace Diststore.Storage;
 

@@ -1,12 +1,19 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Storage;
+using Diststore.Storage.Backups;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Reads;
+using Diststore.Storage.Repair;
+using Diststore.Storage.Rows;
+using Diststore.Storage.Writes;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Storage;

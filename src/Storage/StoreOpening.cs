@@ -4,6 +4,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
+using Diststore.Storage.Rows;
 
 namespace Diststore.Storage;
 

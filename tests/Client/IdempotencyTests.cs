@@ -1,4 +1,4 @@
-using Diststore.Core.Model;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests;
@@ -125,7 +125,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
     [Fact]
     public async Task A_write_with_an_unknown_outcome_can_be_retried_with_its_key()
     {
-        _server.Store.Write = new Core.Model.WriteResult(WriteOutcome.Unknown, default, "n1");
+        _server.Store.Write = new Core.Model.Writes.WriteResult(WriteOutcome.Unknown, default, "n1");
         TimeSpan delay = TimeSpan.FromMinutes(2); // leaves no time for a second attempt
         using var client = new DiststoreClient(
             new DiststoreClientOptions { FirstRetryDelay = delay, MaxRetryDelay = delay }.AddAddresses(

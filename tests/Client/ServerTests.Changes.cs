@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Client.Tests;
 

@@ -2,8 +2,9 @@ using System.Net;
 using Diststore.Client;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Redis;
@@ -129,7 +130,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             // A strong read waits for the election of the primary.
             ReadResult read = await node.GetAsync(
                     "ready",
-                    new Core.Model.Entries.ReadOptions(IsStrong: true),
+                    new Core.Model.Reads.ReadOptions(IsStrong: true),
                     cancellationToken
                 )
                 .ConfigureAwait(false);

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Tests.Common;
 

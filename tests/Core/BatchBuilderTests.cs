@@ -1,10 +1,12 @@
 using System.Text;
-using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.Idempotency;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Evaluation;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Tests;
 

@@ -3,6 +3,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Tests.Common;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Replication;

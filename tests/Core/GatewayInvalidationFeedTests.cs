@@ -2,6 +2,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Nodes.Polling;

@@ -3,6 +3,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;

@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests;

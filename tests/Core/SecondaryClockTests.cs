@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;

@@ -1,8 +1,9 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;

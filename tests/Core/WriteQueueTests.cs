@@ -1,6 +1,7 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Tests;
 

@@ -4,6 +4,7 @@ using Diststore.Server.Access;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings;
 using Diststore.Storage;
+using Diststore.Storage.Backups;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Fuzz;

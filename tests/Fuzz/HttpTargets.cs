@@ -2,6 +2,8 @@ using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Changes;

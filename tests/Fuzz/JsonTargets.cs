@@ -1,4 +1,6 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
 

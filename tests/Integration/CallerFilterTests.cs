@@ -1,9 +1,11 @@
 using System.Reflection;
 using Diststore.Contracts;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Microsoft.Extensions.DependencyInjection;

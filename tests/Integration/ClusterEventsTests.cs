@@ -1,8 +1,8 @@
 using Diststore.Contracts;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Grains.Events;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;

@@ -1,11 +1,13 @@
 using System.Collections.Concurrent;
 using Diststore.Contracts;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Xunit.Abstractions;

@@ -1,6 +1,7 @@
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Simulation;
 

@@ -2,6 +2,8 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Simulation;
 

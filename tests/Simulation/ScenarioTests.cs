@@ -1,7 +1,9 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 
 namespace Diststore.Simulation;

@@ -3,6 +3,8 @@ using System.Globalization;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;

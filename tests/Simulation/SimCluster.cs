@@ -1,6 +1,8 @@
 using System.Globalization;
 using Diststore.Core.Caching;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;

@@ -1,5 +1,7 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation;

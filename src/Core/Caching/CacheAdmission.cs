@@ -1,6 +1,6 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Caching;
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Caching;
 

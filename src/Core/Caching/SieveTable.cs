@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Caching;
 

@@ -1,7 +1,8 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Writes;
 using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;

@@ -1,7 +1,9 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Replication;
 

@@ -1,3 +1,4 @@
+using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Commands;

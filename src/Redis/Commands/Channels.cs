@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Redis.Commands;

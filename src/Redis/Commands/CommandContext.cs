@@ -1,6 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Redis.Commands.Collections;
+using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 

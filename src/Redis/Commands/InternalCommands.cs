@@ -1,4 +1,5 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Redis.Commands.Collections;
 
 namespace Diststore.Redis.Commands;
 

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using KeraLua;
 
 namespace Diststore.Redis.Scripts;

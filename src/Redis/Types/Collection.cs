@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
 

@@ -1,4 +1,4 @@
-using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Streams;
 
 namespace Diststore.Redis.Types;
 

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.IO.Hashing;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.Redis.Types;
 

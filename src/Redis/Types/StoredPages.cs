@@ -1,4 +1,6 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Types;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Globalization;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;

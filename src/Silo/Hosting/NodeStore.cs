@@ -4,6 +4,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Silo.Settings;
 using Diststore.Storage;
 using Diststore.Storage.Files;
+using Diststore.Storage.Repair;
 
 namespace Diststore.Silo.Hosting;
 

@@ -9,6 +9,7 @@ using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
 using Diststore.Storage;
+using Diststore.Storage.Backups;
 using Diststore.Storage.Files;
 
 namespace Diststore.Silo.Hosting;

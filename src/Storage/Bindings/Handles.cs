@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Runtime.InteropServices;
+using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Bindings;
 

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -256,7 +257,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [Fact]
     public async Task Piped_input_is_retried_after_an_unknown_outcome()
     {
-        _server.Store.Write = new Core.Model.WriteResult(WriteOutcome.Unknown, default, FakeStore.Name);
+        _server.Store.Write = new Core.Model.Writes.WriteResult(WriteOutcome.Unknown, default, FakeStore.Name);
         Task<CliRun> put = CliRun.WithInputAsync(_server, "piped"u8.ToArray(), "put", "k");
         while (_server.Store.Asked is null)
         {

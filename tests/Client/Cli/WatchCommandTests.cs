@@ -3,7 +3,7 @@ using System.Threading.Channels;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests.Cli;

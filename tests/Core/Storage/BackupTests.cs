@@ -1,10 +1,14 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Storage;
+using Diststore.Storage.Backups;
 using Diststore.Storage.Files;
+using Diststore.Storage.Repair;
 
 namespace Diststore.Core.Tests.Storage;
 

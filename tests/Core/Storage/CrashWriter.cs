@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Storage;
 
 namespace Diststore.Core.Tests.Storage;

@@ -2,6 +2,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
+using Diststore.Storage.Backups;
 using Diststore.Storage.Files;
 
 namespace Diststore.Core.Tests.Storage;

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
 using Diststore.Storage.Files;
+using Diststore.Storage.Rows;
 using RocksDbSharp;
 
 namespace Diststore.Core.Tests.Storage;

@@ -2,6 +2,8 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
 using Diststore.Storage.Files;
+using Diststore.Storage.Repair;
+using Diststore.Storage.Rows;
 
 namespace Diststore.Core.Tests.Storage;
 

@@ -1,4 +1,4 @@
-using Diststore.Storage;
+using Diststore.Storage.Reads;
 
 namespace Diststore.Core.Tests.Storage;
 

@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
+using Diststore.Storage.Repair;
 
 namespace Diststore.Core.Tests.Storage;
 

@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Storage;
+using Diststore.Storage.Rows;
 
 namespace Diststore.Core.Tests.Storage;
 

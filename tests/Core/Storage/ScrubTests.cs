@@ -3,6 +3,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
 using Diststore.Storage;
 using Diststore.Storage.Files;
+using Diststore.Storage.Rows;
 using RocksDbSharp;
 
 namespace Diststore.Core.Tests.Storage;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Storage;
+using Diststore.Storage.Reads;
 
 namespace Diststore.Core.Tests.Storage;
 

@@ -1,5 +1,5 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Tests.Storage;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
+using Diststore.Storage.Reads;
 
 namespace Diststore.Core.Tests.Storage;
 

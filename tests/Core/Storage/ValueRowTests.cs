@@ -3,6 +3,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage;
+using Diststore.Storage.Rows;
 
 namespace Diststore.Core.Tests.Storage;
 

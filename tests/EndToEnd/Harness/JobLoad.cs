@@ -1,5 +1,5 @@
 using System.Net;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Harness;

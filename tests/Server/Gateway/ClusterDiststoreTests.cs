@@ -4,6 +4,8 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;

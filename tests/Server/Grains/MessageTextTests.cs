@@ -3,7 +3,9 @@ using System.Collections;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
 

@@ -4,7 +4,8 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Grains;
 using Diststore.Redis;
-using Diststore.Storage;
+using Diststore.Storage.Backups;
+using Diststore.Storage.Rows;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
 

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;

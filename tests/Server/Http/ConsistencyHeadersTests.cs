@@ -1,4 +1,4 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;

@@ -1,5 +1,5 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;

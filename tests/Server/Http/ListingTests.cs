@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;

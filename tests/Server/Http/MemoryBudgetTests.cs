@@ -1,6 +1,6 @@
 using System.Buffers;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Changes;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Limits;

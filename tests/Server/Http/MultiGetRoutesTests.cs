@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using CsCheck;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;

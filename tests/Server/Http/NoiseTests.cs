@@ -4,7 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using CsCheck;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Http.Requests;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;

@@ -1,7 +1,7 @@
 using System.Net.Http.Headers;
 using System.Text.Json;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Changes;
 using Diststore.Server.Limits;

@@ -1,11 +1,14 @@
 using System.Diagnostics;
 using System.Text;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Evaluation;
+using Diststore.Core.Replication.Primary.Writes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;

@@ -1,5 +1,5 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis.Cluster;

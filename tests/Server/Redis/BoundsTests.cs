@@ -1,4 +1,5 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;

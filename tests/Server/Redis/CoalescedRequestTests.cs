@@ -1,6 +1,7 @@
 using System.Text;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Reads;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common;

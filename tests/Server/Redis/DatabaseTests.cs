@@ -1,6 +1,6 @@
 using System.Text;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common.Redis;
 

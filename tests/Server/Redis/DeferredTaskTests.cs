@@ -1,6 +1,8 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Redis.Commands;
+using Diststore.Core.Model.Writes;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -1,6 +1,8 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;

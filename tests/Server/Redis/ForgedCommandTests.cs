@@ -1,7 +1,10 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Grains;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;

@@ -1,7 +1,9 @@
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Geo;
 using Diststore.Server.Access;
 using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;

@@ -1,8 +1,7 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Redis.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Access;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Tests.Http;

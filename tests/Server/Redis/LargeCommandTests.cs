@@ -1,6 +1,7 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Redis;
 using Diststore.Tests.Common;

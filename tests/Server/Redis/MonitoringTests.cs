@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;

@@ -1,8 +1,9 @@
 using System.Globalization;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Keys;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -1,6 +1,8 @@
 using System.Text;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Scripts;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;

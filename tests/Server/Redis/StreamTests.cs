@@ -1,8 +1,10 @@
 using System.Text;
 using System.Text.RegularExpressions;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Streams;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;

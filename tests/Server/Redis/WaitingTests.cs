@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;

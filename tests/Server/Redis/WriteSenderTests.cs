@@ -1,7 +1,8 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 

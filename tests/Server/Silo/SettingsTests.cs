@@ -1,5 +1,5 @@
 using System.Net;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Replication;
 using Diststore.Redis.Types;
 using Diststore.Server.Settings;

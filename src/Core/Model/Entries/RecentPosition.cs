@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Writes;
+
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>

@@ -1,5 +1,7 @@
 using System.Buffers.Text;
 using System.Security.Cryptography;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Entries;
 

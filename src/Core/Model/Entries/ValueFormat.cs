@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.Core.Model.Entries;
 

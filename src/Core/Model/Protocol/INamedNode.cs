@@ -1,4 +1,5 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Protocol;
 

@@ -1,5 +1,8 @@
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Protocol;
 

@@ -1,4 +1,4 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.Core.Model.Protocol;
 

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.Core.Model.Stores;
 

@@ -1,8 +1,10 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Stores;
 

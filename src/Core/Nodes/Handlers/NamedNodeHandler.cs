@@ -1,6 +1,8 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Nodes.Reads;
 using Diststore.Core.Replication;

@@ -2,6 +2,7 @@ using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Nodes.Reads;
 

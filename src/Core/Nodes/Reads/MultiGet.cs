@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Nodes.Reads;
 

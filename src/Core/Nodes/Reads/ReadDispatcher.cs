@@ -3,12 +3,13 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Health;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Reads;
 using Diststore.Core.Storage;
 
 namespace Diststore.Core.Nodes.Reads;

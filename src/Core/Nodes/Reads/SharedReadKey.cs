@@ -1,4 +1,4 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Nodes.Reads;
 

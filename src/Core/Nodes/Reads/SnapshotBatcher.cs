@@ -3,6 +3,7 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Nodes.Reads;
 

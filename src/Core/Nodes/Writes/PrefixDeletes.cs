@@ -1,12 +1,12 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Health;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Nodes.Writes;
 

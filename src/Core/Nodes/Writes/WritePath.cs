@@ -1,13 +1,14 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Health;
 using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Nodes.Writes;
 

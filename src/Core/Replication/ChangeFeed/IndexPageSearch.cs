@@ -1,4 +1,4 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Replication.ChangeFeed;

@@ -1,7 +1,9 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Replication.Idempotency;
 

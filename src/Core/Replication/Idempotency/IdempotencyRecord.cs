@@ -1,7 +1,9 @@
 using System.Buffers.Binary;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Replication.Primary;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Replication.Idempotency;
 

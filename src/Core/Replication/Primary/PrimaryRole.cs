@@ -1,12 +1,18 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication.ChangeFeed;
 using Diststore.Core.Replication.Idempotency;
+using Diststore.Core.Replication.Primary.Cleanup;
+using Diststore.Core.Replication.Primary.Evaluation;
+using Diststore.Core.Replication.Primary.Reads;
+using Diststore.Core.Replication.Primary.Replica;
+using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Replication.Primary;
 

@@ -2,6 +2,8 @@ using System.Buffers;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Responses;
 using Microsoft.Extensions.Logging;

@@ -3,6 +3,8 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Formats;
 using Diststore.Server.Http.Responses;
 using Microsoft.AspNetCore.Http;

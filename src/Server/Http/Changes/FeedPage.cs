@@ -1,5 +1,5 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Http.Responses;
 
 namespace Diststore.Server.Http.Changes;

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Changes;

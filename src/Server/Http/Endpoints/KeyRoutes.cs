@@ -1,5 +1,7 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;

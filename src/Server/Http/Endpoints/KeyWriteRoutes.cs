@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Connections;
 using Diststore.Server.Formats;
 using Diststore.Server.Http.Authorization;

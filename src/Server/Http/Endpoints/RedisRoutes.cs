@@ -1,8 +1,9 @@
 using System.Globalization;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
-using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;

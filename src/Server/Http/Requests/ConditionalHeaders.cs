@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;

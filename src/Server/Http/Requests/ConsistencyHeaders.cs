@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
 using Microsoft.AspNetCore.Http;

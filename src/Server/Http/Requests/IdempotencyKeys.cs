@@ -5,6 +5,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
 using Microsoft.AspNetCore.Http;

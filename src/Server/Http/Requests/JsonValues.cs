@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Server.Http.Requests;
 

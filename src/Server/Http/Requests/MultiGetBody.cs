@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Http.Responses;
 
 namespace Diststore.Server.Http.Requests;

@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Server.Http.Requests;
 

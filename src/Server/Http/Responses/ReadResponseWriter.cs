@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Routing;
 using Diststore.Server.Settings;

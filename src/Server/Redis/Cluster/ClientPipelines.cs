@@ -1,4 +1,5 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 

@@ -1,7 +1,9 @@
 using System.Runtime.CompilerServices;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Cluster;

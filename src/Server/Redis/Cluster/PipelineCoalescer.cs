@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Server.Redis.Cluster;
 

@@ -1,7 +1,8 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 
 namespace Diststore.Server.Redis.Cluster;
 

@@ -1,6 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 
 namespace Diststore.Server.Redis.Cluster;
 

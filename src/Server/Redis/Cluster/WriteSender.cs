@@ -1,6 +1,8 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
 
 namespace Diststore.Server.Redis.Cluster;

@@ -1,6 +1,8 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;

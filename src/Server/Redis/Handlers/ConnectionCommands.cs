@@ -1,5 +1,4 @@
 using System.Text;
-using Diststore.Core.Model;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;

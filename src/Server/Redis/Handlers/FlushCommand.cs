@@ -1,7 +1,9 @@
 using System.Text;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Reads;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;

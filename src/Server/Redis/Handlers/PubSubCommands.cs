@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;

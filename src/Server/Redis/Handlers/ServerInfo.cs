@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis;
 using Diststore.Redis.Commands;

@@ -1,4 +1,4 @@
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Server.Redis.Cluster;
 

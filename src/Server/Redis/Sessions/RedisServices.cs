@@ -4,7 +4,7 @@ using System.Net;
 using System.Security.Cryptography;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis;
 using Diststore.Redis.Commands;

@@ -1,0 +1,529 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Model.Commands;
+
+/// <summary>
+/// The entries that a batch or a query works on: one state of the store, overlaid with the changes so far. An entry
+/// that was not read ahead is read on demand, and an expired one gets a tombstone. Methods throw
+/// <see cref="WorkLimitException"/> or <see cref="TooCostlyException"/> if the current command exceeds a limit, and
+/// <see cref="StoreFailedException"/> if the store cannot be read. Not thread-safe.
+/// </summary>
+public sealed class KeySpace
+{
+    /// <summary>The <see cref="Work"/> up to which a query is cheap: about a quarter of a millisecond.</summary>
+    public const int CheapWork = 256 << 10;
+
+    /// <summary>
+    /// The <see cref="Work"/> of a look-up in memory, besides that for the bytes of its key and value.
+    /// </summary>
+    public const int LookupWork = 512;
+
+    /// <summary>The most keyspace events that a batch collects. So many exceed the backlog's limit anyway.</summary>
+    internal const int MaxEvents = 1 << 16;
+
+    private const int WorkBetweenClockReadings = 16 << 10;
+
+    // Copying a value in memory costs about a sixteenth of reading or writing it.
+    private const int CopyCostDivisor = 16;
+
+    // The placeholder for the version of a changed key. The key gets its real version at the end of the batch.
+    private static readonly LogPosition PendingVersion = new(long.MaxValue, long.MaxValue);
+
+    private readonly Dictionary<string, Change> _changed = [];
+
+    // The savepoints, the outermost first. Only the first _savepointCount are open; the others wait for reuse.
+    private readonly List<Savepoint> _savepoints = [];
+
+    // The keys of Stored and _changed. Null until the first scan, because no other method needs their order.
+    private SortedSet<string>? _sortedKeys;
+
+    private int _savepointCount;
+    private int _commandNumber;
+    private int _idCount;
+    private long _workAtClockReading;
+    private long _readBytes; // by the current command
+    private long _writtenBytes; // by the current command
+    private int _changedBeforeCommand; // entries
+
+    internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
+    {
+        Stored = stored;
+        Now = now;
+        Clock = new CommandClock(time);
+        Clock.Restart();
+        Random = random;
+    }
+
+    /// <summary>The time on the primary's clock. It is the same for all commands of a batch.</summary>
+    public DateTimeOffset Now { get; }
+
+    /// <summary>Measures the time of the current command.</summary>
+    public CommandClock Clock { get; }
+
+    /// <summary>The random number generator, for commands that are not <see cref="CostClass.Light"/>.</summary>
+    public Random Random { get; }
+
+    /// <summary>The limits of each command.</summary>
+    public CommandLimits Limits { get; internal init; } = CommandLimits.Normal;
+
+    /// <summary>The maximum length of a string, in bytes.</summary>
+    public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
+
+    /// <summary>True if the stored data has reached its quota.</summary>
+    public bool IsQuotaReached { get; internal init; }
+
+    /// <summary>
+    /// The work of all commands so far. The unit is a byte that a simple loop handles, about a nanosecond.
+    /// </summary>
+    public long Work { get; private set; }
+
+    /// <summary>A measure of the batch's work so far: the bytes that its commands have read and written.</summary>
+    public long UsedBytes { get; private set; }
+
+    /// <summary>The number of changes, messages and events of the batch. If it rises, a command has written.</summary>
+    public int WriteCount { get; private set; }
+
+    /// <summary>The <see cref="CommandResult.Hits"/> of the current command.</summary>
+    public int Hits { get; set; }
+
+    /// <summary>The <see cref="CommandResult.Misses"/> of the current command.</summary>
+    public int Misses { get; set; }
+
+    /// <summary>The objects that the engine has parsed from values, by key. They live as long as the batch.</summary>
+    public Dictionary<string, object> Parsed => field ??= [];
+
+    /// <summary>The store; null if all entries that are needed were read ahead.</summary>
+    internal IKeyReader? Store { get; set; }
+
+    /// <summary>The state of each key that was read, without the changes that have no version yet.</summary>
+    internal Dictionary<string, KeyState> Stored { get; }
+
+    /// <summary>The <see cref="Work"/> above which the current command is too costly.</summary>
+    internal long MaxWork { get; set; } = long.MaxValue;
+
+    /// <summary>
+    /// The time limit for each command of a query; null in a batch. If it is below that of <see cref="Limits"/>, a
+    /// command that exceeds it gets a <see cref="TooCostlyException"/>, and runs again with more time.
+    /// </summary>
+    internal TimeSpan? QueryTimeLimit { get; init; }
+
+    /// <summary>The position of the batch's first entry. No other batch has it, so it makes ids unique.</summary>
+    internal LogPosition FirstPosition { get; init; }
+
+    /// <summary>The ids of the trees that commands have created.</summary>
+    internal List<string> NewTrees { get; } = [];
+
+    /// <summary>True if the subscribers lag so far behind that a PUBLISH must wait.</summary>
+    internal bool IsBacklogFull { get; init; }
+
+    /// <summary>The messages to publish after the commit.</summary>
+    internal List<Message> Messages { get; } = [];
+
+    /// <summary>Selects the keyspace events that are collected.</summary>
+    internal KeyEventMask EventFlags { get; set; }
+
+    /// <summary>The keyspace events to publish after the commit.</summary>
+    internal List<Message> Events { get; } = [];
+
+    /// <summary>The keys that have got a tombstone because they had expired.</summary>
+    internal List<string> ExpiredKeys { get; } = [];
+
+    /// <summary>Receives each key that is changed, except for system keys; null to collect none.</summary>
+    internal HashSet<string>? ChangedKeys { get; set; }
+
+    /// <summary>Returns the entry of a key without its value; null if the key does not exist.</summary>
+    public EntryHeader? Find(string key)
+    {
+        CountWork(key.Length);
+        return StateOf(key).Live;
+    }
+
+    /// <summary>Returns the version of the last change of a key, which may be a delete; zero without one.</summary>
+    public LogPosition VersionOf(string key)
+    {
+        CountWork(key.Length);
+        return StateOf(key).Header?.Version ?? LogPosition.Zero;
+    }
+
+    /// <summary>Returns the value of a key; null if the key does not exist.</summary>
+    public byte[]? ValueOf(string key)
+    {
+        byte[]? value = StateOf(key, needsValue: true).Value;
+        int bytes = value?.Length ?? 0;
+        UsedBytes += bytes / CopyCostDivisor;
+        CountWork(LookupWork + bytes);
+        return value;
+    }
+
+    /// <summary>Returns the next existing keys with a prefix, in order, including the changes of the batch.</summary>
+    /// <param name="prefix">The prefix. System keys are listed only under one of their own prefixes.</param>
+    /// <param name="after">The key after which the page begins; null for the first page.</param>
+    /// <param name="maxKeys">The maximum number of keys from the store. The batch can add more.</param>
+    public HeaderPage Scan(string prefix, string? after, int maxKeys)
+    {
+        CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
+        var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, SystemKeys.IsSystem(prefix) ? null : Now);
+        HeaderPage page = Clock.WaitForDisk(() => Store!.ScanHeaders(scan), isCounted: true);
+        HashSet<string> known = [.. KnownKeysFrom(prefix, after).TakeWhile(IsBeforeEnd).Where(IsAfterStart)];
+        if (known.Count == 0)
+        {
+            return page;
+        }
+
+        IEnumerable<EntryHeader> headers = page
+            .Headers.Where(header => !known.Contains(header.Key))
+            .Concat(known.Select(Find).OfType<EntryHeader>());
+        return page with { Headers = [.. headers.OrderBy(static header => header.Key, KeyOrder.Instance)] };
+
+        bool IsBeforeEnd(string key) =>
+            key.StartsWith(prefix, StringComparison.Ordinal)
+            && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
+
+        bool IsAfterStart(string key) => key != after && SystemKeys.IsSystem(key) == SystemKeys.IsSystem(prefix);
+    }
+
+    /// <summary>Returns the number of keys in a database, including the changes of the batch.</summary>
+    public long CountKeys(int database)
+    {
+        long count = Store!.KeyCounts.KeysOf(database);
+        CountWork(LookupWork * Stored.Count);
+        foreach (
+            string key in Stored.Keys.Where(key => !SystemKeys.IsSystem(key) && DatabasePrefixes.Of(key) == database)
+        )
+        {
+            count += StateOf(key).Live is null ? 0 : 1;
+            count -= Clock.WaitForDisk(() => Store.Read(key, needsValue: false), isCounted: true).Live is null ? 0 : 1;
+        }
+
+        return count;
+    }
+
+    /// <summary>Stores a value, which must not change afterwards.</summary>
+    public void Put(string key, byte[] value, ValueFormat format = default, DateTimeOffset? expiresAt = null) =>
+        Set(new Entry(key, value, format, PendingVersion, expiresAt));
+
+    /// <summary>Stores a deferred task, which is due after a delay. Replaces a task of the same kind and id.</summary>
+    public void Defer(DeferredTask task, TimeSpan delay = default) =>
+        Put(SystemKeys.OfTask(task.Kind, task.Id), task.State, expiresAt: Now + delay);
+
+    /// <summary>Deletes a key. Returns whether it existed.</summary>
+    public bool Delete(string key)
+    {
+        bool exists = Find(key) is not null;
+        if (exists)
+        {
+            DeleteExisting(key);
+        }
+
+        return exists;
+    }
+
+    /// <summary>Deletes a key, and emits <c>del</c> if it existed. Returns whether it existed.</summary>
+    public bool DeleteAndNotify(string key)
+    {
+        bool existed = Delete(key);
+        if (existed)
+        {
+            Notify(KeyEventMask.Generic, "del", key);
+        }
+
+        return existed;
+    }
+
+    /// <summary>Deletes a key that is known to exist, without reading it.</summary>
+    public void DeleteExisting(string key) => Set(TombstoneOf(key));
+
+    /// <summary>Returns an id that was never used in this cluster.</summary>
+    public string NewId()
+    {
+        _idCount++;
+        return $"{FirstPosition.Epoch:x}.{FirstPosition.Sequence:x}.{_idCount:x}";
+    }
+
+    /// <summary>
+    /// Returns the id for a new tree. If no entry refers to it at the end of the batch, the tree is dropped.
+    /// </summary>
+    public string NewTreeId()
+    {
+        NewTrees.Add(NewId());
+        return NewTrees[^1];
+    }
+
+    /// <summary>Publishes a message after the batch is committed.</summary>
+    public void Publish(Message message)
+    {
+        Messages.Add(message);
+        UsedBytes += message.SizeBytes;
+        AddWrite(message.SizeBytes);
+    }
+
+    /// <summary>
+    /// Emits a keyspace event after the batch is committed, if its class is turned on. It counts against no limit.
+    /// </summary>
+    /// <param name="eventClass">The class.</param>
+    /// <param name="name">The name of the event, such as <c>del</c>.</param>
+    /// <param name="key">The stored key.</param>
+    public void Notify(KeyEventMask eventClass, string name, string key)
+    {
+        KeyEventMask channels = EventFlags & KeyEventMask.Channels;
+        bool hasRoom = Events.Count < MaxEvents;
+        if (channels != KeyEventMask.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
+        {
+            StateOf(key); // if a command replaces an expired key without reading it, "expired" must come first
+            Events.Add(
+                new Message(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(name), Event: channels | eventClass)
+            );
+
+            // Otherwise a command that changes nothing, such as LTRIM 0 -1, would have no batch to commit its event.
+            WriteCount += eventClass == KeyEventMask.Expired ? 0 : 1;
+        }
+    }
+
+    /// <summary>Stores the cluster's flags for keyspace events. No rollback may follow.</summary>
+    public void SetEventFlags(KeyEventMask flags)
+    {
+        Put(SystemKeys.EventFlags, IntegerValue.Format((long)flags));
+        EventFlags = flags;
+    }
+
+    /// <summary>
+    /// Adds to <see cref="Work"/>, and throws if the command has used up its work or its time. Each loop that can take
+    /// long must call this.
+    /// </summary>
+    public void CountWork(long work)
+    {
+        Work += work;
+        if (Work > MaxWork)
+        {
+            throw new TooCostlyException();
+        }
+
+        if (Work - _workAtClockReading < WorkBetweenClockReadings)
+        {
+            return;
+        }
+
+        _workAtClockReading = Work;
+        TimeSpan limit = QueryTimeLimit ?? Limits.Time;
+        if (Clock.Read() > limit)
+        {
+            throw limit < Limits.Time
+                ? new TooCostlyException()
+                : new WorkLimitException($"it takes more than {limit.TotalSeconds} s", LimitKind.Time);
+        }
+    }
+
+    /// <summary>
+    /// Sets a savepoint for a command, a command within a transaction, or a command that a script calls. Savepoints
+    /// nest.
+    /// </summary>
+    public void SetSavepoint()
+    {
+        if (_savepointCount == _savepoints.Count)
+        {
+            _savepoints.Add(new Savepoint());
+        }
+
+        Savepoint savepoint = _savepoints[_savepointCount];
+        _savepointCount++;
+        savepoint.PreviousChanges.Clear();
+        savepoint.Counters = new Counters(
+            WriteCount,
+            _writtenBytes,
+            NewTrees.Count,
+            Messages.Count,
+            Events.Count,
+            ExpiredKeys.Count
+        );
+    }
+
+    /// <summary>Removes the innermost savepoint. Its changes stay, unless an outer one is rolled back.</summary>
+    public void ReleaseSavepoint()
+    {
+        _savepointCount--;
+        if (_savepointCount > 0)
+        {
+            foreach ((string key, Change? former) in _savepoints[_savepointCount].PreviousChanges)
+            {
+                _savepoints[_savepointCount - 1].PreviousChanges.TryAdd(key, former);
+            }
+        }
+    }
+
+    /// <summary>Removes the innermost savepoint, and reverts the changes and messages since.</summary>
+    public void RollBack()
+    {
+        _savepointCount--;
+        Savepoint savepoint = _savepoints[_savepointCount];
+        foreach ((string key, Change? former) in savepoint.PreviousChanges)
+        {
+            _changed.Remove(key);
+            if (former is { } change)
+            {
+                _changed[key] = change;
+            }
+        }
+
+        Counters counters = savepoint.Counters;
+        WriteCount = counters.Writes;
+        _writtenBytes = counters.WrittenBytes;
+        NewTrees.RemoveRange(counters.Trees, NewTrees.Count - counters.Trees);
+        Messages.RemoveRange(counters.Messages, Messages.Count - counters.Messages);
+
+        // Expired keys keep their tombstones, and so their events.
+        Events.RemoveRange(counters.Events, Events.Count - counters.Events);
+        for (int i = counters.ExpiredKeys; i < ExpiredKeys.Count; i++)
+        {
+            Notify(KeyEventMask.Expired, "expired", ExpiredKeys[i]);
+        }
+    }
+
+    /// <summary>Begins the next command, which has limits of its own.</summary>
+    internal void BeginCommand(long maxValueBytes)
+    {
+        MaxValueBytes = maxValueBytes;
+        _commandNumber++;
+        _readBytes = 0;
+        _writtenBytes = 0;
+        _changedBeforeCommand = _changed.Count;
+        Clock.Restart(isWallTime: Limits.IsLarge);
+    }
+
+    /// <summary>
+    /// Calls <paramref name="take"/> with the final entry of each changed key, and forgets the changes. The callback
+    /// updates <see cref="Stored"/>.
+    /// </summary>
+    internal void TakeChanges(Action<Entry> take)
+    {
+        foreach (Change change in _changed.Values)
+        {
+            take(change.Entry);
+        }
+
+        _changed.Clear();
+    }
+
+    /// <summary>Returns the newest state of a key. Checks neither work nor time.</summary>
+    internal KeyState StateOf(string key, bool needsValue = false)
+    {
+        if (_changed.TryGetValue(key, out Change change))
+        {
+            return KeyState.Of(change.Entry);
+        }
+
+        if (!Stored.TryGetValue(key, out KeyState state) || (needsValue && state is { Live: not null, Value: null }))
+        {
+            state = Load(key, needsValue);
+        }
+
+        // System keys never expire here: a deferred task's expiry time is its due time.
+        if (state.Live?.HasExpired(Now) != true || SystemKeys.IsSystem(key))
+        {
+            return state;
+        }
+
+        // No rollback undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
+        _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1);
+        ExpiredKeys.Add(key);
+        Notify(KeyEventMask.Expired, "expired", key);
+        return StateOf(key);
+    }
+
+    private static Entry TombstoneOf(string key) => new(key, Value: null, Format: default, PendingVersion);
+
+    // Without the sorted set, a script that scans a million keys would go through all of them for each page.
+    private SortedSet<string> KnownKeysFrom(string prefix, string? after)
+    {
+        _sortedKeys ??= new SortedSet<string>(Stored.Keys.Concat(_changed.Keys), KeyOrder.Instance);
+        string first = after is not null && KeyOrder.Instance.Compare(after, prefix) > 0 ? after : prefix;
+        bool hasAny = _sortedKeys.Max is { } last && KeyOrder.Instance.Compare(first, last) <= 0;
+        return hasAny ? _sortedKeys.GetViewBetween(first, _sortedKeys.Max) : [];
+    }
+
+    private KeyState Load(string key, bool needsValue)
+    {
+        KeyState state = Clock.WaitForDisk(() => Store!.Read(key, needsValue), isCounted: QueryTimeLimit is not null);
+        Stored[key] = state;
+        _sortedKeys?.Add(key);
+        int bytes = Entry.SizeOfKey(key) + (state.Value?.Length ?? 0);
+        Work += LookupWork + bytes;
+        AddReadBytes(bytes);
+        return state;
+    }
+
+    private void Set(Entry entry)
+    {
+        if (!SystemKeys.IsSystem(entry.Key))
+        {
+            // The batch must know the entry that is replaced, because that may refer to a tree.
+            StateOf(entry.Key);
+            ChangedKeys?.Add(entry.Key);
+        }
+        else
+        {
+            _sortedKeys?.Add(entry.Key);
+        }
+
+        bool wasChanged = _changed.TryGetValue(entry.Key, out Change former);
+        if (_savepointCount > 0)
+        {
+            _savepoints[_savepointCount - 1].PreviousChanges.TryAdd(entry.Key, wasChanged ? former : null);
+        }
+
+        _changed[entry.Key] = new Change(entry, _commandNumber);
+
+        // An entry that is overwritten within the batch never reaches the disk.
+        int overwrittenBytes = wasChanged ? former.Entry.SizeBytes : 0;
+        UsedBytes += entry.SizeBytes - overwrittenBytes + (overwrittenBytes / CopyCostDivisor);
+        bool wasChangedByThisCommand = wasChanged && former.CommandNumber == _commandNumber;
+        AddWrite(wasChangedByThisCommand ? entry.SizeBytes - overwrittenBytes : entry.SizeBytes);
+        if (_changed.Count - _changedBeforeCommand > Limits.WrittenEntries)
+        {
+            throw new WorkLimitException($"it changes more than {Limits.WrittenEntries} keys", LimitKind.Bytes);
+        }
+    }
+
+    // The limits always leave room for two values of the largest size that the operator allows.
+    private void AddReadBytes(int bytes)
+    {
+        UsedBytes += bytes;
+        _readBytes += bytes;
+        if (_readBytes > Math.Max(Limits.ReadBytes, 2 * MaxValueBytes))
+        {
+            throw new WorkLimitException($"it reads more than {Limits.ReadBytes >> 20} MiB", LimitKind.Bytes);
+        }
+    }
+
+    private void AddWrite(int bytes)
+    {
+        WriteCount++;
+        _writtenBytes += bytes;
+        if (_writtenBytes > Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes))
+        {
+            throw new WorkLimitException($"it writes more than {Limits.WrittenBytes >> 20} MiB", LimitKind.Bytes);
+        }
+    }
+
+    private readonly record struct Change(Entry Entry, int CommandNumber);
+
+    private readonly record struct Counters(
+        int Writes,
+        long WrittenBytes,
+        int Trees,
+        int Messages,
+        int Events,
+        int ExpiredKeys
+    );
+
+    // All that a rollback needs.
+    private sealed class Savepoint
+    {
+        // For each key that has changed since: its change before the savepoint, or null if it had none.
+        public Dictionary<string, Change?> PreviousChanges { get; } = [];
+
+        public Counters Counters { get; set; }
+    }
+}

@@ -1,0 +1,66 @@
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Writes;
+
+/// <summary>A request that the primary orders: a <see cref="Transaction"/> or a <see cref="CommandRequest"/>.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.request")]
+public abstract record WriteRequest
+{
+    /// <summary>Identifies the request, so that a repeated request is done only once.</summary>
+    public abstract IdempotencyToken? IdempotencyToken { get; init; }
+
+    /// <summary>The size limit for values, in bytes.</summary>
+    public abstract long MaxBytes { get; init; }
+
+    /// <summary>The approximate memory of this request, in bytes.</summary>
+    public abstract int SizeBytes { get; }
+
+    /// <summary>True if a command is a script, or contains one.</summary>
+    public virtual bool HasScript => false;
+
+    /// <summary>True if an earlier attempt may still be on its way.</summary>
+    public bool IsRepeat => IdempotencyToken?.Attempt > Attempt.First;
+
+    /// <summary>Returns a new list of the keys that the request names, with duplicates.</summary>
+    public abstract List<string> ListKeys();
+
+    /// <summary>Returns this request with another <see cref="IdempotencyToken.Position"/>.</summary>
+    public WriteRequest WithPosition(CommittedPosition? position) =>
+        this with
+        {
+            IdempotencyToken = IdempotencyToken! with { Position = position },
+        };
+
+    /// <summary>Returns this request with another <see cref="IdempotencyToken.Attempt"/>.</summary>
+    public WriteRequest As(Attempt attempt) =>
+        this with
+        {
+            IdempotencyToken = IdempotencyToken! with { Attempt = attempt },
+        };
+
+    /// <summary>
+    /// Returns the attempt that follows an unknown outcome. Commands are fenced. Only their sender knows whether they
+    /// may run again: their client may have gone, and a script may have crashed the primary.
+    /// </summary>
+    public WriteRequest AfterUnknownOutcome() => As(this is CommandRequest ? Attempt.Fence : Attempt.Repeat);
+}
+
+/// <summary>The kinds of attempts of a request with an idempotency token.</summary>
+public enum Attempt
+{
+    /// <summary>No earlier attempt can take effect.</summary>
+    First = 0,
+
+    /// <summary>
+    /// An earlier attempt may still be on its way. The primary writes an idempotency record even if this attempt
+    /// changes nothing. Otherwise the earlier attempt could arrive later, and succeed.
+    /// </summary>
+    Repeat = 1,
+
+    /// <summary>
+    /// Like <see cref="Repeat"/>, but the primary evaluates no command. It returns the results of an earlier attempt,
+    /// or else none.
+    /// </summary>
+    Fence = 2,
+}

@@ -1,0 +1,52 @@
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Replication.Primary.Writes;
+
+namespace Diststore.Core.Replication.Primary.Cleanup;
+
+/// <summary>
+/// Decides which unacked pops are due. Their deadlines count only the time in which this primary accepts writes,
+/// because only then can a process acknowledge a pop. Node scheduler only.
+/// </summary>
+internal sealed class RequeueClock(NodeContext context, PrimaryRole primary)
+{
+    private const PrimaryProblems LimitsOfSomeWrites = PrimaryProblems.QuotaReached | PrimaryProblems.IdempotencyFull;
+
+    // A longer time between two readings was a pause of this process, or a wait for the write loop.
+    private static readonly TimeSpan MaxStep = 2 * ExpirySweep.Period;
+
+    // The wall clock at some values of _acceptingTime, the oldest first.
+    private readonly Queue<(TimeSpan AcceptingTime, DateTimeOffset Now)> _checkpoints = new();
+    private TimeSpan _acceptingTime;
+    private TimeSpan _lastCheckpoint = -MaxStep;
+    private long _readAt = context.Timestamp;
+    private TimeSpan _largeWriteTime; // at the last reading
+    private DateTimeOffset? _dueThrough;
+
+    /// <summary>Returns the time through which unacked pops are due; null if none is. Call it once a second.</summary>
+    public DateTimeOffset? Read()
+    {
+        TimeSpan largeWriteTime = primary.WriteScheduler.Large.TotalTime;
+        TimeSpan step = context.TimeSince(_readAt) - (largeWriteTime - _largeWriteTime);
+        _readAt = context.Timestamp;
+        _largeWriteTime = largeWriteTime;
+        if ((primary.Problems & ~LimitsOfSomeWrites) == PrimaryProblems.None)
+        {
+            _acceptingTime += step < MaxStep ? step : MaxStep;
+        }
+
+        DateTimeOffset now = context.UtcNow;
+        if (_acceptingTime - _lastCheckpoint >= ExpirySweep.Period / 2)
+        {
+            _lastCheckpoint = _acceptingTime;
+            _checkpoints.Enqueue((_acceptingTime, now));
+        }
+
+        while (_checkpoints.TryPeek(out var oldest) && _acceptingTime - oldest.AcceptingTime >= DeferredTask.AckTime)
+        {
+            _dueThrough = _checkpoints.Dequeue().Now + DeferredTask.AckTime;
+        }
+
+        return _dueThrough > now ? now : _dueThrough;
+    }
+}

@@ -1,0 +1,125 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Replication.Primary.Replica;
+
+/// <summary>
+/// Sends the log to the other master in one view, and tracks what that master has persisted. Only one message is under
+/// way at a time. If there were several messages, most would arrive out of order, because the thread pool runs the
+/// newest message first. Node scheduler only.
+/// </summary>
+internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
+{
+    // The other master normally learns the committed position with the next batch. If no batch follows within this
+    // time, the committed position is sent in a message of its own.
+    private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
+
+    private readonly AsyncCondition _changed = new();
+    private TimeSpan _lastAllowance; // that of the last batch that was sent
+
+    public MasterId Peer => peer;
+
+    /// <summary>The last sequence that the other master has persisted; -1 until it reports one in this view.</summary>
+    public long AcknowledgedSequence { get; private set; } = -1;
+
+    /// <summary>
+    /// The sequence through which the other master knows the log to be committed. It has applied a large batch by then.
+    /// </summary>
+    public long CommitKnownToPeer { get; private set; }
+
+    /// <summary>
+    /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
+    /// sequence.
+    /// </summary>
+    public void StartAt(long sequence)
+    {
+        AcknowledgedSequence = sequence;
+        context.RunInBackground(RunAsync());
+    }
+
+    /// <summary>Makes the link check for a new batch, and for a new committed position.</summary>
+    public void Wake() => _changed.NotifyAll();
+
+    private async Task RunAsync()
+    {
+        while (owner.IsCurrent(this))
+        {
+            if (!log.Covers(AcknowledgedSequence))
+            {
+                owner.OnLost(this, "it needs batches that are no longer in memory");
+                return;
+            }
+
+            if (log.After(AcknowledgedSequence) is { } batch)
+            {
+                await SendAsync(batch);
+            }
+            else if (context.State.Applied.Sequence <= CommitKnownToPeer)
+            {
+                await _changed.WaitAsync();
+            }
+            else
+            {
+                // The other master does not know the newest committed position yet.
+                bool wasWoken = await _changed.WaitAsync(CommitNoticeDelay, context.Time, context.Stopping);
+                if (!wasWoken && owner.IsCurrent(this))
+                {
+                    await SendAsync(log.After(AcknowledgedSequence));
+                }
+            }
+        }
+    }
+
+    // Sends the committed position, and the batch if there is one. The primary applies a batch as soon as it is
+    // committed, so its applied position serves as the committed position.
+    private async Task SendAsync(Batch? batch)
+    {
+        StoreState state = context.State;
+        var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
+        FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
+        TimeSpan allowance = NextAllowance(batch);
+        ReplicateReply? reply = await context.CallAsync(
+            peer.Name,
+            () =>
+                allowance > TimeSpan.Zero
+                    ? context.Transport.CallInChunksAsync<ReplicateReply>(context.Transport.Node(peer.Name), request)
+                    : context.Transport.Node(peer.Name).Replica.ReplicateAsync(request),
+            context.Settings.ReplyTimeout + allowance
+        );
+        if (!owner.IsCurrent(this))
+        {
+            return;
+        }
+
+        if (reply?.Persisted is { } persisted)
+        {
+            CommitKnownToPeer = request.Commit.Sequence;
+            AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
+            owner.OnProgress(sentAt);
+            return;
+        }
+
+        // The loop in RunAsync sends again until ReplicaProgress replaces or ends this link, normally because a new
+        // view removes the other master. While the registry is down, no such view comes. Writes then continue as soon
+        // as the other master answers again.
+        string reason = reply is null ? "it did not answer a batch in time" : "it refused a batch";
+        owner.OnRefused(this, reply?.View, reason);
+        await context.Delay(NodeContext.RetryPause);
+    }
+
+    // Before the other master persists a batch, it may still have to apply the previous one.
+    private TimeSpan NextAllowance(Batch? batch)
+    {
+        TimeSpan forPrevious = _lastAllowance;
+        if (batch is null)
+        {
+            return forPrevious;
+        }
+
+        _lastAllowance = context.Settings.AllowanceFor(batch);
+        return forPrevious + _lastAllowance;
+    }
+}

@@ -1,0 +1,59 @@
+using Diststore.Core.Model.Health;
+
+namespace Diststore.Core.Replication.Primary.Writes;
+
+/// <summary>
+/// Holds the one large command that may write at a time, and decides which other writes are refused for it. They are
+/// refused and not queued, so that their senders know that nothing was done. Node scheduler only.
+/// </summary>
+internal sealed class LargeWriteSlot(NodeContext context)
+{
+    // A command that has ended at a limit will probably be repeated, and fail again.
+    private const int PauseFactorAtLimit = 10;
+
+    private long? _beganAt; // of the large write under way
+    private TimeSpan _finishedTime; // of all earlier ones
+    private long? _endedAt; // of the last large write
+    private TimeSpan _pause; // after it
+
+    /// <summary>The large write that is next or under way; null if there is none.</summary>
+    public WaitingWrite? Write { get; set; }
+
+    /// <summary>The time of all large writes so far, in which other writes were refused.</summary>
+    public TimeSpan TotalTime => _beganAt is { } beganAt ? _finishedTime + context.TimeSince(beganAt) : _finishedTime;
+
+    /// <summary>
+    /// Returns whether a write must wait for the pause after the last large one. A repeated request need not, because it
+    /// may only ask for the outcome of the write that has caused the pause.
+    /// </summary>
+    public bool MustWait(WaitingWrite write) => write.IsLarge && !write.Request.IsRepeat && HasEndedWithin(_pause);
+
+    /// <summary>Notes that the loop begins <see cref="Write"/>.</summary>
+    public void Begin() => _beganAt = context.Timestamp;
+
+    /// <summary>Frees the slot, and begins the pause in which only normal writes run.</summary>
+    public void ReleaseIfBegun()
+    {
+        if (_beganAt is not { } beganAt)
+        {
+            return;
+        }
+
+        TimeSpan time = context.TimeSince(beganAt);
+        _finishedTime += time;
+        _beganAt = null;
+        WriteEvaluation? evaluation = Write!.Evaluation;
+        _endedAt = context.Timestamp;
+        _pause = evaluation is { IsOverLimit: true } ? PauseFactorAtLimit * time : time;
+
+        // The others have only asked for a position or for an outcome.
+        if (evaluation is null or { IsReplay: false, Pipelines: [_] })
+        {
+            context.Log.LargeWriteEnded(time, _pause);
+        }
+
+        Write = null;
+    }
+
+    private bool HasEndedWithin(TimeSpan time) => _endedAt is { } endedAt && context.TimeSince(endedAt) < time;
+}

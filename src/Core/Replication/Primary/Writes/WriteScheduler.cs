@@ -1,0 +1,266 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Replication.Primary.Cleanup;
+using Diststore.Core.Replication.Primary.Evaluation;
+
+namespace Diststore.Core.Replication.Primary.Writes;
+
+/// <summary>
+/// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large write, or
+/// a batch from the queue. Node scheduler only.
+/// </summary>
+internal sealed class WriteScheduler(NodeContext context, PrimaryRole primary)
+{
+    // If the loop has spent this much time on evaluating writes without waiting for the disk, it pauses, so that the
+    // node can answer pings.
+    private static readonly TimeSpan MaxEvaluationTime = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan EvaluationPause = TimeSpan.FromMilliseconds(1);
+
+    private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
+
+    // After a command has exceeded a limit, its second attempt gets this time to arrive. Otherwise the same script of
+    // each other worker would run into the limit first.
+    private static readonly TimeSpan SecondAttemptDelay = TimeSpan.FromMilliseconds(50);
+
+    private readonly WriteQueue _queue = new();
+    private readonly RoomSteps _room = new(context, primary);
+    private readonly AsyncCondition _changed = new();
+    private List<WaitingWrite> _taken = []; // the last batch from the queue
+    private Task _readingAhead = Task.CompletedTask;
+    private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
+
+    // After an evaluation has delayed other writes, slow writes pause for as long. So they get at most half of the
+    // time. A write counts as slow if its client's previous one took long.
+    private bool _areSlowWritesPaused; // at the time when the current batch was taken
+    private long _slowPauseBeganAt;
+    private TimeSpan _slowPause;
+
+    public LargeWriteSlot Large { get; } = new(context);
+
+    public bool HasWaitingWrite => !_queue.IsEmpty || Large.Write is not null;
+
+    /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
+    public Task<WriteReply> WriteAsync(ForwardedWrite request, CancellationToken cancellationToken)
+    {
+        var write = new WaitingWrite(request.Request, context.Instruments)
+        {
+            ArrivedAt = context.Timestamp,
+            Cancellation = cancellationToken,
+            Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.UtcNow) : null,
+        };
+        if (request.Epoch != primary.View.Epoch)
+        {
+            return write.Refuse(WriteOutcome.NotPrimary, primary.NewestView);
+        }
+
+        return EnqueueAsync(write);
+    }
+
+    /// <summary>Queues a write and returns its reply. A write that cannot be queued is refused at once.</summary>
+    public Task<WriteReply> EnqueueAsync(WaitingWrite write)
+    {
+        context.AssertOnScheduler();
+        if (primary.HasEnded)
+        {
+            return write.Refuse(WriteOutcome.NotPrimary, primary.NewestView);
+        }
+
+        if (primary.ReasonToRefuseOnArrival is { } reason)
+        {
+            return write.Refuse(WriteOutcome.Unavailable, primary.View, reason);
+        }
+
+        if (write.IsLarge && context.Settings.LargeLimits is null)
+        {
+            return write.Refuse(WriteOutcome.TooLarge, primary.View, RefusalText.LargeIsOff);
+        }
+
+        if (Large.Write is not null)
+        {
+            return write.RefuseForLargeWrite(primary.View);
+        }
+
+        if (Large.MustWait(write))
+        {
+            return write.Refuse(WriteOutcome.Busy, primary.View, RefusalText.LargeMustWait);
+        }
+
+        if (write.IsLarge)
+        {
+            Large.Write = write;
+        }
+        else if (!_queue.TryAdd(write))
+        {
+            return write.Refuse(WriteOutcome.Busy, primary.View, "too many writes are waiting");
+        }
+
+        Wake();
+        return write.Reply;
+    }
+
+    /// <summary>Ends the wait of <see cref="NextAsync"/>, because a write has arrived or the role has changed.</summary>
+    public void Wake() => _changed.NotifyAll();
+
+    /// <summary>
+    /// Waits for the next writes. Returns null when the role has ended. The loop must be done with the previous ones.
+    /// </summary>
+    public async ValueTask<List<WaitingWrite>?> NextAsync()
+    {
+        Large.ReleaseIfBegun();
+        if (_taken.Exists(static write => write.Evaluation is { IsOverLimit: true }))
+        {
+            await context.Delay(SecondAttemptDelay);
+        }
+
+        _taken = [];
+        while (_taken.Count == 0)
+        {
+            if (await _room.NextAsync() is { } step)
+            {
+                return [step];
+            }
+
+            TimeSpan slowPauseLeft = _slowPause - context.TimeSince(_slowPauseBeganAt);
+            _areSlowWritesPaused = _slowPause > TimeSpan.Zero && slowPauseLeft >= EvaluationPause;
+            if (primary.HasEnded)
+            {
+                return null;
+            }
+
+            if (primary.MayOrderWrites && Large.Write is { } large)
+            {
+                BeginLargeWrite();
+                return [large];
+            }
+
+            if (!primary.MayOrderWrites || _queue.IsEmpty)
+            {
+                _evaluationTime = TimeSpan.Zero;
+                await _changed.WaitAsync();
+            }
+            else if (_areSlowWritesPaused && !_queue.HasQuickWrites)
+            {
+                await _changed.WaitAsync(slowPauseLeft, context.Time, context.Stopping);
+            }
+            else if (_evaluationTime > MaxEvaluationTime)
+            {
+                _evaluationTime = TimeSpan.Zero;
+                await context.Delay(EvaluationPause);
+            }
+            else
+            {
+                _taken = TakeBatchAndRefuseAbandoned();
+            }
+        }
+
+        return _taken;
+    }
+
+    /// <summary>Counts the time of an evaluation, and takes back the writes that did not fit into its batch.</summary>
+    public void OnEvaluated(List<WaitingWrite> writes, EvaluatedBatch evaluated)
+    {
+        if (evaluated.UsedCommandThread)
+        {
+            PauseSlowWritesIfOthersWaited(writes, evaluated.Time);
+        }
+        else
+        {
+            _evaluationTime += evaluated.Time;
+        }
+
+        if (evaluated.Batch is not null)
+        {
+            _evaluationTime = TimeSpan.Zero; // the loop now waits for the disk
+        }
+
+        ReturnToQueue(writes);
+    }
+
+    /// <summary>
+    /// Brings the keys of the next batch into the store's caches. The result is not used, because the batch in flight
+    /// may change the same keys.
+    /// </summary>
+    public void ReadAhead()
+    {
+        if (!_queue.IsEmpty && _readingAhead.IsCompleted)
+        {
+            _readingAhead = context.Store.ReadHeadersAsync(_queue.PeekKeys()).AsTask();
+            context.RunInBackground(_readingAhead);
+        }
+    }
+
+    /// <summary>Empties the queue. Returns its writes, and the large write.</summary>
+    public IEnumerable<WaitingWrite> TakeAll() =>
+        Large.Write is { } large ? [.. _queue.TakeAll(), large] : _queue.TakeAll();
+
+    // Once begun, a large write is not cancelled. Otherwise a client with a short timeout would never get it done.
+    private void BeginLargeWrite()
+    {
+        foreach (WaitingWrite write in _queue.TakeAll())
+        {
+            write.RefuseForLargeWrite(primary.View);
+        }
+
+        Large.Begin();
+    }
+
+    // Takes the writes of the next batch from the queue. Refuses and omits those whose sender no longer waits for the
+    // reply. Otherwise the writes of clients that have left could occupy the primary for minutes.
+    private List<WaitingWrite> TakeBatchAndRefuseAbandoned()
+    {
+        List<WaitingWrite> writes = _queue.TakeBatch(takesSlowWrite: !_areSlowWritesPaused);
+        long now = context.Timestamp;
+        foreach (WaitingWrite write in writes)
+        {
+            bool isLate =
+                write.ArrivedAt is { } arrived
+                && context.Time.GetElapsedTime(arrived, now) >= context.Settings.WriteTimeout;
+            if (isLate || write.Cancellation.IsCancellationRequested)
+            {
+                write.Refuse(WriteOutcome.Unavailable, primary.View, RefusalText.Abandoned);
+            }
+        }
+
+        writes.RemoveAll(static write => write.Reply.IsCompleted);
+        return writes;
+    }
+
+    // Returns the writes that were not evaluated to the queue. If a slow script has ended the batch, the scripts after
+    // it count as slow too. Otherwise many new clients with endless scripts would all come before the other writes.
+    private void ReturnToQueue(List<WaitingWrite> writes)
+    {
+        WaitingWrite? last = writes.FindLast(static write => write.Evaluation?.Pipelines?.Length > 0);
+        TimeSpan lastTime = last?.Evaluation!.Pipelines![^1].Results.LastOrDefault().Time ?? TimeSpan.Zero;
+        foreach (WaitingWrite write in writes.Where(static write => write.Evaluation is null))
+        {
+            bool becomesSlow = lastTime > SlowScriptTime && !write.IsSlow && write.Request.HasScript;
+            if (becomesSlow)
+            {
+                write.ExpectedTime = lastTime;
+            }
+
+            if (!becomesSlow || !_queue.TryAdd(write))
+            {
+                _queue.PutBack(write);
+            }
+        }
+    }
+
+    // A batch that began during a pause causes no further one. Otherwise steady load would starve the slow writes.
+    private void PauseSlowWritesIfOthersWaited(List<WaitingWrite> writes, TimeSpan elapsed)
+    {
+        // A quick batch, such as a step of a deferred task, must not end a longer pause.
+        bool isLonger = elapsed > _slowPause - context.TimeSince(_slowPauseBeganAt);
+        if (!_areSlowWritesPaused && isLonger && (writes.Count > 1 || _queue.HasQuickWrites))
+        {
+            _slowPauseBeganAt = context.Timestamp;
+            TimeSpan maxPause = CommandLimits.Normal.Time;
+            _slowPause = elapsed < maxPause ? elapsed : maxPause; // the process may have been paused
+        }
+    }
+}

@@ -1,0 +1,143 @@
+using System.Text;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Redis.Types;
+
+namespace Diststore.Redis.Commands.Collections;
+
+/// <summary>
+/// An unacked pop is a <see cref="DeferredTask"/> with the elements that a blocking pop has taken. The node or gateway
+/// of the client acknowledges it when the reply has arrived. Otherwise the primary requeues the elements. So a node
+/// that dies causes a duplicate, and no loss.
+/// </summary>
+internal static class UnackedPops
+{
+    // The limits of one pop. One step of the deferred task must be able to put all elements back.
+    private const int MaxElements = 1000;
+    private const int MaxBytes = 2 << 20;
+
+    private const int MaxPopsPerFlushStep = 4096;
+
+    /// <summary>Returns the id prefix of a database's unacked pops.</summary>
+    public static string IdPrefixOf(int database) => $"{database}/";
+
+    /// <summary>Returns the command that requeues a pop now, if it is still unacked.</summary>
+    public static Command RequeueNow(string id) => new ResumeTask(TaskKind.RequeuePop, id);
+
+    /// <summary>
+    /// Records an unacked pop of the elements at a side, if the command may block. Returns how many elements the
+    /// command may take: at least one, and at most <paramref name="count"/>.
+    /// </summary>
+    public static long Add(CommandContext context, string key, Collection collection, Side side, long count)
+    {
+        if (context.Command.AttemptId is not { } id)
+        {
+            return count;
+        }
+
+        var state = new PageWriter();
+        state.Bytes(Encoding.UTF8.GetBytes(key));
+        state.WriteVarint(collection.Kind == ValueKind.List ? 0 : 1);
+        state.WriteVarint(side == Side.Left ? 0 : 1);
+        state.WriteVarint(collection.ExpiresAt?.UtcTicks ?? 0);
+        long taken = 0;
+        int bytes = 0;
+        foreach (Item item in ListCommands.ReadFrom(collection.Items, side, Math.Min(count, MaxElements)))
+        {
+            bytes += item.Key.Length + item.Value.Length;
+            if (bytes > MaxBytes && taken > 0)
+            {
+                break;
+            }
+
+            state.Bytes(item.Key.Span);
+            state.Bytes(item.Value.Span);
+            taken++;
+        }
+
+        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), DeferredTask.AckTime);
+        return taken;
+    }
+
+    /// <summary>Evaluates an <see cref="ExtendAckDeadline"/>.</summary>
+    public static void Extend(KeySpace keys, string id)
+    {
+        if (keys.ValueOf(KeyOf(id)) is { } state)
+        {
+            keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), DeferredTask.AckTime);
+        }
+    }
+
+    /// <summary>Puts the elements back. Returns the reason if some of them are dropped, or null.</summary>
+    public static string? Requeue(KeySpace keys, byte[] state, int pageBytes)
+    {
+        var reader = new PageReader(state);
+        string key = Encoding.UTF8.GetString(reader.Bytes().Span);
+        ValueKind kind = reader.ReadVarint() == 0 ? ValueKind.List : ValueKind.SortedSet;
+        Side side = reader.ReadVarint() == 0 ? Side.Left : Side.Right;
+        long expiryTicks = reader.ReadVarint();
+        var items = new Stack<Item>(); // the first element goes back last, and so is the first again
+        while (!reader.IsAtEnd)
+        {
+            items.Push(new Item(reader.Bytes(), reader.Bytes()));
+        }
+
+        if (keys.Find(key) is { } header && CollectionValues.KindOf(header.Format) != kind)
+        {
+            return $"{Uri.EscapeDataString(key)} has another type now";
+        }
+
+        Collection collection = Collection.Open(keys, key, kind, pageBytes);
+        long countBefore = collection.Items.Count;
+        if (countBefore == 0 && expiryTicks > 0)
+        {
+            collection.ExpiresAt = new DateTimeOffset(expiryTicks, TimeSpan.Zero);
+        }
+
+        if (collection.ExpiresAt <= keys.Now)
+        {
+            return $"{Uri.EscapeDataString(key)} has expired";
+        }
+
+        foreach (Item item in items)
+        {
+            if (kind == ValueKind.List)
+            {
+                ListCommands.Add(collection.Items, side, item);
+            }
+            else
+            {
+                new SortedSet(collection).AddIfAbsent(item);
+            }
+        }
+
+        collection.Save(kind == ValueKind.List ? ListCommands.PushEventOf(side) : "zadd");
+        bool areAllBack = collection.Items.Count - countBefore == items.Count;
+        return areAllBack ? null : $"{Uri.EscapeDataString(key)} has the member again";
+    }
+
+    /// <summary>Evaluates a <see cref="DiscardUnackedPops"/>, and returns its reply.</summary>
+    public static string Flush(KeySpace keys, DiscardUnackedPops flush)
+    {
+        long usedBefore = keys.UsedBytes;
+        HeaderPage page = keys.Scan(KeyOf(flush.IdPrefix), flush.After, MaxPopsPerFlushStep);
+        byte[] prefix = Encoding.UTF8.GetBytes(flush.KeyPrefix);
+        foreach (EntryHeader pop in page.Headers)
+        {
+            if (new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span.StartsWith(prefix))
+            {
+                keys.DeleteExisting(pop.Key);
+            }
+
+            if (keys.UsedBytes - usedBefore > Command.MaxBytes)
+            {
+                return pop.Key;
+            }
+        }
+
+        return page.Next ?? "";
+    }
+
+    public static string KeyOf(string id) => SystemKeys.OfTask(TaskKind.RequeuePop, id);
+}

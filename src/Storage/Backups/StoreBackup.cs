@@ -1,0 +1,177 @@
+using System.Security.Cryptography;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
+using Diststore.Storage.Reads;
+using Diststore.Storage.Repair;
+using Diststore.Storage.Rows;
+
+namespace Diststore.Storage.Backups;
+
+/// <summary>Writes an open store to a <see cref="BackupFile"/>, and builds a new store from one. Thread-safe.</summary>
+internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, ReadThreads threads, string ownClusterId)
+{
+    private const int BackupChunkBytes = 1 << 20; // held in memory at once
+
+    public async Task<BackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
+    {
+        rocksDb.Enter();
+        try
+        {
+            using Snapshot snapshot = rocksDb.Snapshot();
+            using RowIterator rows = rocksDb.Scan(ColumnFamily.Entries, snapshot);
+            using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+            var chunk = new RowWriter();
+            var options = new RocksDbReadOptions(snapshot, fillCache: false);
+            StoreState state = await threads.RunAsync(() => WriteHeaderAndSeekFirstRow(snapshot, rows, chunk));
+            long writtenBytes = 0;
+            bool hasMore;
+            do
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                hasMore = await threads.RunAsync(() => FillChunk(rows, chunk, options));
+                hash.AppendData(chunk.Written);
+                await destination.WriteAsync(chunk.Written.ToArray(), cancellationToken);
+                writtenBytes += chunk.Written.Length;
+                chunk.Clear();
+            } while (hasMore);
+            byte[] checksum = hash.GetHashAndReset();
+            await destination.WriteAsync(checksum, cancellationToken);
+            return new BackupInfo(ownClusterId, state.Applied, state.Entries, writtenBytes + checksum.Length);
+        }
+        finally
+        {
+            rocksDb.Exit();
+        }
+    }
+
+    /// <summary>
+    /// Builds a new store from a backup, in <see cref="QuarantineFolders.RepairedPath"/>. Marks the present store for
+    /// quarantine. The next <see cref="DataDirectory.Acquire"/> moves the new store into the data directory. The caller
+    /// must already act as the owner of the data directory, see <see cref="OwnerImpersonation"/>.
+    /// </summary>
+    public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options)
+    {
+        using DataDirectory directory = DataDirectory.AcquireStopped(options.Path);
+        var folders = new QuarantineFolders(options.Path);
+        bool isRestored = false;
+        try
+        {
+            // The present store will be quarantined, and the number of quarantined stores is limited.
+            folders.EnsureRoom();
+            long start = file.Position;
+            string clusterId = BackupFile.Check(file).ClusterId;
+            if (clusterId != options.ClusterId)
+            {
+                throw new StoreOpenException(
+                    StoreOpenProblem.OtherCluster,
+                    $"the backup is of the cluster '{clusterId}', not of '{options.ClusterId}'"
+                );
+            }
+
+            file.Position = start;
+
+            // The folder RepairedPath serves both repairs and restores.
+            BackupInfo restored = BuildStore(file, options with { Path = folders.RepairedPath });
+            folders.MarkRepairedReady();
+            if (directory.Files().Count > 0)
+            {
+                using var quarantine = new Quarantine(options);
+
+                // The replaced store is not opened, so its id and state are unknown.
+                quarantine.MarkForQuarantine(QuarantineReason.Replaced, "a backup takes its place");
+            }
+
+            isRestored = true;
+            return restored;
+        }
+        catch (InvalidDataException e)
+        {
+            throw new StoreOpenException(StoreOpenProblem.Corrupt, $"the file cannot be restored: {e.Message}", e);
+        }
+        catch (Exception e)
+            when (e is RocksDbException or StoreFailedException or IOException or UnauthorizedAccessException)
+        {
+            throw new StoreOpenException(
+                StoreOpenProblem.Unusable,
+                $"the data directory {options.Path} cannot be written to: {e.Message}",
+                e
+            );
+        }
+        finally
+        {
+            if (!isRestored)
+            {
+                folders.DiscardRepaired();
+            }
+        }
+    }
+
+    private static BackupInfo BuildStore(Stream file, RocksStoreOptions options)
+    {
+        using DataDirectory directory = DataDirectory.Acquire(options.Path);
+        directory.Clear(); // the remains of an earlier attempt
+        using var reader = new BackupFile.Reader(file);
+        (string clusterId, StoreState state) = reader.ReadHeader();
+        using var builder = new StoreBuilder(options, directory);
+        while (reader.ReadEntry() is { } dated)
+        {
+            builder.Put(dated.Entry, dated.OrderedAt, ExistingRow.None);
+        }
+
+        // The new store takes the digest from the backup's header, instead of computing a digest from the written
+        // entries. So if the backup lacked entries, the next scrub notices that they are missing.
+        var storeId = Guid.NewGuid();
+        var timeline = Guid.NewGuid();
+
+        // Random, so that two stores that are restored from the same backup do not use the same epochs.
+        int skippedEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
+        var clusterIdentity = Guid.NewGuid();
+        StoreState restored = state.Restored(timeline, skippedEpochs, clusterIdentity);
+        state = builder.Finish(storeId, restored);
+        return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position);
+    }
+
+    private StoreState WriteHeaderAndSeekFirstRow(Snapshot snapshot, RowIterator rows, RowWriter chunk)
+    {
+        var options = new RocksDbReadOptions(snapshot);
+        byte[]? summary = rocksDb.Get(ColumnFamily.Meta, MetaRows.Summary, options);
+        StoreState state = summary is null ? StoreState.Empty : MetaRows.ReadSummary(summary);
+        if (summary is null || !state.IsFullySynced)
+        {
+            throw new InvalidOperationException(
+                "there is nothing to back up: the store is empty, or a full sync is in progress"
+            );
+        }
+
+        byte[]? epochs = rocksDb.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
+        epochs ??= new RowWriter().Int(0).Written.ToArray(); // the row of an empty epoch history
+        BackupFile.WriteHeader(chunk, ownClusterId, summary, epochs);
+        rows.Seek([]);
+        return state;
+    }
+
+    // Appends entries until the chunk is full. Each entry becomes one row that includes the value. Returns true if more
+    // entries may follow. After the last entry, appends the end marker and returns false.
+    private bool FillChunk(RowIterator rows, RowWriter chunk, RocksDbReadOptions options)
+    {
+        ObjectDisposedException.ThrowIf(rocksDb.IsClosing, typeof(RocksStore));
+        var row = new RowWriter();
+        while (chunk.Written.Length < BackupChunkBytes)
+        {
+            if (!rows.IsValid)
+            {
+                BackupFile.WriteEnd(chunk);
+                return false;
+            }
+
+            Entry entry = entryRows.Read(RowFormat.DecodeText(rows.Key), rows.Key, rows.Row, options);
+            RowFormat.AppendEntryRow(row.Clear(), entry, RowFormat.ReadMark(rows.Row));
+            BackupFile.WriteEntry(chunk, rows.Key, row.Written);
+            rows.Next();
+        }
+
+        return true;
+    }
+}

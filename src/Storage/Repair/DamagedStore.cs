@@ -1,0 +1,205 @@
+using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Backups;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
+using Diststore.Storage.Rows;
+
+namespace Diststore.Storage.Repair;
+
+/// <summary>
+/// Reads as much as possible from a store whose files are damaged. <see cref="Open"/> changes the files in only two
+/// cases: RocksDB cannot open the store, or <see cref="RocksDbRepair"/> may recover missing writes. Reads are
+/// thread-safe.
+/// </summary>
+internal sealed class DamagedStore : IDisposable
+{
+    private readonly RocksDb _db;
+    private readonly Lazy<ILookup<string, Entry>> _pendingEntriesByKey;
+
+    private DamagedStore(RocksDb db, long requiredRocksDbSequence)
+    {
+        _db = db;
+        State = ReadState(isWalCut: db.Sequence < requiredRocksDbSequence);
+        _pendingEntriesByKey = new Lazy<ILookup<string, Entry>>(IndexPendingEntries);
+    }
+
+    /// <summary>The store's id; empty if it cannot be read.</summary>
+    public Guid Id { get; private set; }
+
+    /// <summary>The store's state, as far as it can be read.</summary>
+    public StoreState State { get; }
+
+    /// <summary>
+    /// Batches that the store has applied, but whose rows are still in the column family of pending batches. This
+    /// happens if a part of RocksDB's write-ahead log is lost. These rows may then be the only place that has the
+    /// batches' entries.
+    /// </summary>
+    public IReadOnlyList<Batch> AppliedBatches { get; private set; } = [];
+
+    /// <summary>
+    /// True if the state could be read, RocksDB's write-ahead log is complete, and the pending batches reach the
+    /// recorded end of the replicated log.
+    /// </summary>
+    public bool IsLogIntact { get; private set; }
+
+    /// <summary>Opens a damaged store.</summary>
+    /// <param name="path">The store's folder, which must not be in use.</param>
+    /// <param name="blockCacheBytes">The size of the block cache.</param>
+    /// <exception cref="RocksDbException">Nothing can be read.</exception>
+    public static DamagedStore Open(string path, long blockCacheBytes)
+    {
+        using DataDirectory directory = DataDirectory.Acquire(path);
+        (long requiredRocksDbSequence, bool isManifestCut) = directory.ReadWatermark();
+        RocksDb? db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
+        if (db is null && RocksDbRepair.PointToManifest(path))
+        {
+            db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
+        }
+
+        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < requiredRocksDbSequence);
+        bool mayRecoverWrites = lacksWrites && !RocksDbRepair.HasRun(path);
+        if (db is null || mayRecoverWrites)
+        {
+            db?.Dispose();
+            RocksDbRepair.Run(path);
+            db = RocksDb.Open(path, blockCacheBytes, isReadOnly: true);
+        }
+
+        return new DamagedStore(db, requiredRocksDbSequence);
+    }
+
+    public ReadableRows Rows(ColumnFamily family) => new(_db, family);
+
+    /// <summary>Returns the readable rows of the change index after a sequence.</summary>
+    public IEnumerable<KeyVersion> ReadIndex(long after)
+    {
+        byte[] firstKey = new RowWriter().Long(after + 1).Written.ToArray();
+        using var rows = new ReadableRows(_db, ColumnFamily.Changes, firstKey);
+        while (rows.MoveNext())
+        {
+            yield return ParseIndexKey(rows.Key);
+        }
+    }
+
+    /// <summary>Returns the entry's key and version that a row of the change index names.</summary>
+    public KeyVersion ParseIndexKey(ReadOnlySpan<byte> indexKey)
+    {
+        var reader = new RowReader(indexKey);
+        long sequence = reader.Long();
+        string key = RowFormat.DecodeText(reader.Rest);
+
+        // The index has only the sequence. The epoch is 0 if the epoch history does not cover that sequence.
+        LogPosition version = State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence);
+        return new KeyVersion(key, version);
+    }
+
+    /// <summary>
+    /// Returns exactly this version of a key, applied or pending; null if the store lacks that version or cannot read
+    /// it.
+    /// </summary>
+    public Entry? Read(KeyVersion wanted)
+    {
+        try
+        {
+            byte[] key = RowFormat.EncodeKey(wanted.Key);
+            byte[]? row = _db.Get(ColumnFamily.Entries, key);
+            Entry? applied = row is null ? null : ReadRow(key, row)?.Entry;
+            if (wanted.Matches(applied))
+            {
+                return applied;
+            }
+
+            return _pendingEntriesByKey.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
+        }
+        catch (RocksDbException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Returns the entry of an entry row, and for a tombstone the time from which its retention counts; null if the row
+    /// cannot be read.
+    /// </summary>
+    public DatedEntry? ReadRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
+        try
+        {
+            EntryOrHeader stored = RowFormat.Read(RowFormat.DecodeText(key), row);
+            Entry? entry = stored.Header is { } header ? ReadWithValue(key, header) : stored.Entry;
+
+            long ticks = RowFormat.ReadRowMetadata(key.Length, row).TombstoneTicks ?? 0;
+            return entry is null ? null : new DatedEntry(entry, new DateTimeOffset(ticks, TimeSpan.Zero));
+        }
+        catch (Exception e) when (RowFormat.IsDamage(e))
+        {
+            return null;
+        }
+    }
+
+    public void Dispose() => _db.Dispose();
+
+    private ILookup<string, Entry> IndexPendingEntries()
+    {
+        IEnumerable<Batch> batches = AppliedBatches.Concat(State.Pending);
+        return batches.SelectMany(static batch => batch.Entries).ToLookup(static entry => entry.Key);
+    }
+
+    // Returns null if the row of the value is missing, or belongs to another version.
+    private Entry? ReadWithValue(ReadOnlySpan<byte> key, EntryHeader header)
+    {
+        byte[]? valueRow = _db.Get(ColumnFamily.Values, key);
+        if (valueRow is null)
+        {
+            return null;
+        }
+
+        byte[]? value = RowFormat.ReadValue(header.Version, valueRow);
+        return value is null ? null : EntryRows.ToEntry(header, value);
+    }
+
+    private StoreState ReadState(bool isWalCut)
+    {
+        try
+        {
+            // Reads each meta row by its key. A scan would fail at a damaged table file, even if the write-ahead log
+            // has newer versions of all rows in that file.
+            StoreState state = MetaRows.Read(_db);
+            byte[]? identity = _db.Get(ColumnFamily.Meta, MetaRows.Identity);
+            Id = identity is null ? Guid.Empty : MetaRows.ReadIdentity(identity).StoreId;
+            ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
+            var applied = new List<Batch>();
+            using ReadableRows rows = Rows(ColumnFamily.Pending);
+            while (rows.MoveNext())
+            {
+                Batch batch = RowFormat.ReadBatch(rows.Row);
+                LogPosition logEnd = pending.Count > 0 ? pending[^1].Last : state.Applied;
+                if (batch.Last <= state.Applied)
+                {
+                    applied.Add(batch);
+                }
+                // A batch that follows a gap in the log is left out.
+                else if (batch.Before == logEnd)
+                {
+                    pending.Add(batch);
+                }
+            }
+
+            AppliedBatches = applied;
+            state = state with { Pending = pending.ToImmutable() };
+            IsLogIntact =
+                !isWalCut
+                && Id != Guid.Empty
+                && _db.Get(ColumnFamily.Meta, MetaRows.Summary) is { } summary
+                && MetaRows.ReadLogEnd(summary) == state.Last;
+            return state;
+        }
+        catch (Exception e) when (RowFormat.IsDamage(e))
+        {
+            return StoreState.Empty;
+        }
+    }
+}
