@@ -89,7 +89,7 @@ need_peers() {
 # need_node_packages PROGRAM: copies a program of this folder to $work, and installs its libraries there.
 need_node_packages() {
   need npm
-  cp "$root"/tests/EndToEnd/Redis/package*.json "$root/bench/$1" "$work"
+  cp "$root"/tests/EndToEnd/Redis/Scripts/package*.json "$root/bench/$1" "$work"
   npm ci --prefix "$work" --prefer-offline --ignore-scripts --no-audit --no-fund >"$work/build.log" 2>&1
 }
 

@@ -1,4 +1,5 @@
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
 
 namespace Diststore.EndToEnd.Tests;
 

@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using Diststore.Simulation.Harness;
+using Diststore.Simulation.Scenarios;
 
 namespace Diststore.Simulation;
 

@@ -1,3 +1,5 @@
+using Diststore.Simulation.Harness;
+
 namespace Diststore.Simulation;
 
 public sealed class PumpTests

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

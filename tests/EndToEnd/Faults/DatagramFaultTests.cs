@@ -1,5 +1,7 @@
 using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Requests;
+using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

@@ -1,3 +1,4 @@
+using Diststore.EndToEnd.Tests.Disks;
 using Diststore.EndToEnd.Tests.Harness;
 
 namespace Diststore.EndToEnd.Tests.Faults;

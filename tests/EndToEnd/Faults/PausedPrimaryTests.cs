@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

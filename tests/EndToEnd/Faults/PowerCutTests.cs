@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

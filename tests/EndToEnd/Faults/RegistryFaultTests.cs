@@ -1,4 +1,6 @@
+using Diststore.EndToEnd.Tests.Failovers;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Membership;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Faults;

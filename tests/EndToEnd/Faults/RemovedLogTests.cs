@@ -1,4 +1,5 @@
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Faults;

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

@@ -5,6 +5,7 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
 

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
 

@@ -3,6 +3,7 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Access;
 using Diststore.Server.Tests.Http;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;

@@ -1,0 +1,156 @@
+using System.Diagnostics.Metrics;
+using System.Net;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Redis;
+using Diststore.Redis.Commands.Collections;
+using Diststore.Server.Connections.Tls;
+using Diststore.Server.Http;
+using Diststore.Server.Redis;
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Sessions;
+using Diststore.Server.Settings;
+using Diststore.Tests.Common.Http;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Tests.Common.Redis;
+
+/// <summary>One node in memory with both ports of the Redis protocol.</summary>
+internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore stored, TestLog log) : IAsyncDisposable
+{
+    private const string Name = "test";
+
+    /// <summary>The default times of the ports.</summary>
+    public static WaitTimes Times { get; } =
+        new(new ServerOptions().FailoverTimeout, new ServerOptions().MaxCommandTime);
+
+    public Node Node => node;
+
+    public MemoryStore Stored => stored;
+
+    public TestLog Log => log;
+
+    public IServiceProvider Services => app.Services;
+
+    public RedisServices RedisServices => Services.GetRequiredService<RedisServices>();
+
+    /// <summary>The port for the newest values.</summary>
+    public int Port => new Uri(app.Urls.First()).Port;
+
+    public static async Task<RedisTestServer> StartAsync(
+        Action<ServerOptions>? configure = null,
+        Func<NodeSettings, NodeSettings>? settings = null,
+        bool allowsFlush = false,
+        CertificateFiles? certificates = null,
+        bool requiresTls = false,
+        Func<Node, IDiststore>? store = null,
+        TimeProvider? portTime = null,
+        Uri? announced = null,
+        TimeProvider? nodeTime = null,
+        int pageBytes = 4096,
+        Func<IStore, IStore>? disk = null,
+        IMeterFactory? meters = null,
+        Func<NodeServices, NodeServices>? services = null
+    )
+    {
+        TimeProvider time = nodeTime ?? TimeProvider.System;
+        var transport = new SingleNodeTransport(Name, time, new Random());
+        var usual = new NodeSettings { Name = Name };
+        var usualServices = new NodeServices
+        {
+            Commands = new CommandEngine(pageBytes),
+            CommandThread = new CommandThread(time, onStuck: Environment.FailFast, stuckTime: Eventually.Timeout),
+            NewQueryThread = () => new CommandThread(time),
+        };
+        var log = new TestLog();
+        var memory = new MemoryStore(Guid.NewGuid(), time);
+        Node node = new NodeBuilder(disk?.Invoke(memory) ?? memory, transport)
+        {
+            Settings = settings?.Invoke(usual) ?? usual,
+            Services = services?.Invoke(usualServices) ?? usualServices,
+            Time = time,
+            Random = new Random(),
+            Log = new Logger<Node>(new LoggerFactory([log])),
+            Meters = meters,
+        }.Build();
+        node.Start();
+
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.WebHost.UseKestrelCore();
+        builder.Logging.AddProvider(log);
+        builder.Services.AddSingleton(portTime ?? time);
+        builder.Services.AddDiststoreHttp(configure);
+        foreach (bool usesLocalCache in (bool[])[false, true])
+        {
+            var port = new RedisPort(
+                new IPEndPoint(IPAddress.Loopback, 0),
+                usesLocalCache,
+                certificates,
+                requiresTls,
+                announced
+            );
+            builder.ListenForRedis(port, _ => store?.Invoke(node) ?? node, allowsFlush);
+        }
+
+        WebApplication app = builder.Build();
+        await app.StartAsync();
+        return new RedisTestServer(app, node, memory, log);
+    }
+
+    /// <summary>Returns the services of another process that uses this node through a store.</summary>
+    public static RedisServices ServicesOn(IDiststore store, TimeProvider time) =>
+        new(store, Times, time, Random.Shared, NullLogger.Instance, Command.MaxBytes);
+
+    public Task<Wire> ConnectAsync(bool usesLocalCache = false) =>
+        Wire.ConnectAsync(new Uri(app.Urls.ElementAt(usesLocalCache ? 1 : 0)).Port);
+
+    /// <summary>Returns the stored keys.</summary>
+    public async Task<string[]> KeysAsync() =>
+        [
+            .. (await node.ListAsync(new ListQuery("", null, ListQuery.MaxLimit, IsStrong: true))).Value!.Keys.Select(
+                static key => key.Key
+            ),
+        ];
+
+    /// <summary>Returns the ids of the stored unacked pops.</summary>
+    public async Task<string[]> UnackedPopsAsync()
+    {
+        var scan = new HeaderScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
+        return [.. (await stored.ScanHeadersAsync(scan)).Headers.Select(header => header.Key[scan.Prefix.Length..])];
+    }
+
+    /// <summary>Runs a command in database 0 as another process would, so the ports know nothing of it.</summary>
+    public async Task RunElsewhereAsync(string text, string? attemptId = null)
+    {
+        Command command = TestCommands.Parse(text) with { AttemptId = attemptId };
+        WriteResult result = await node.WriteAsync(
+            new CommandRequest(
+                [
+                    [command],
+                ],
+                MaxBytes: RedisServices.MaxValueBytes
+            )
+        );
+        CommandResult evaluated = result.Pipelines![0].Results[0];
+        Assert.NotEqual(CommandStatus.Error, evaluated.Status);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await app.StopAsync();
+        await app.DisposeAsync();
+        await node.StopAsync();
+        string errors = log.TakeErrors();
+        Assert.True(errors == "", errors);
+    }
+}

@@ -1,0 +1,34 @@
+using System.Text;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
+
+namespace Diststore.Tests.Common.Redis;
+
+/// <summary>Builds and evaluates commands without a session.</summary>
+internal static class TestCommands
+{
+    /// <summary>Returns a command of database 0. Single spaces separate its arguments.</summary>
+    public static ClientCommand Parse(string text)
+    {
+        byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes);
+        var info = (DataCommandSpec)DataCommands.Table.Find(arguments)!;
+        Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
+        KeyScope? scope = info.Has(CommandFlags.Scans) ? new KeyScope(Database: 0, AllowedPrefix: "") : null;
+        return info.ToCommand(arguments, keys, protocol: 2, scope);
+    }
+
+    /// <summary>Returns the reply with spaces for its line ends.</summary>
+    public static string Text(this CommandResult result) =>
+        Encoding.Latin1.GetString(result.Reply!).ReplaceLineEndings(" ").Trim();
+
+    /// <summary>Moves the changes to the stored entries, and returns them.</summary>
+    public static List<Entry> Commit(this KeySpace keys)
+    {
+        List<Entry> changes = [];
+        keys.TakeChanges(changes.Add);
+        changes.ForEach(entry => keys.Stored[entry.Key] = KeyState.Of(entry));
+        return changes;
+    }
+}

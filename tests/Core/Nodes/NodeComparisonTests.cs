@@ -1,0 +1,68 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Tests.Nodes;
+
+/// <summary>Wrong clocks and small disks.</summary>
+public sealed class NodeComparisonTests
+{
+    private const long Plenty = 1L << 40;
+
+    [Theory]
+    [InlineData(new[] { 0, 4, -4 }, "")]
+    [InlineData(new[] { 0, 3600, 1 }, "n1: its clock is 3,599 s ahead of that of n2")]
+    [InlineData(new[] { -10, 0, 0 }, "n0: its clock is 10 s behind that of n1")]
+    [InlineData(new[] { 60, 0 }, "n0: its clock is 60 s ahead of that of n1")]
+    public void A_clock_that_differs_from_most_is_named(int[] seconds, string expected) =>
+        Assert.Equal(
+            expected,
+            Warnings([.. seconds.Select(static (offset, number) => Node(number, offset))]).Split(", so")[0]
+        );
+
+    [Theory]
+    [InlineData(0, 0, true, "n1: its disk is full")]
+    [InlineData(1 << 25, 0, true, "n1: its disk has less room than the masters' data takes")]
+    [InlineData(1 << 25, 1 << 30, true, "")] // it has the data already
+    [InlineData(1 << 25, 0, false, "")]
+    public void A_node_without_a_role_needs_room_for_one(long free, long own, bool isEligible, string expected) =>
+        Assert.Equal(
+            expected,
+            Warnings([
+                    Node(0) with
+                    {
+                        Role = NodeRole.Primary,
+                        Details = Node(0).Details with { LiveBytes = 1 << 30 },
+                    },
+                    Node(1) with
+                    {
+                        Details = Node(1).Details with { FreeBytes = free, LiveBytes = own },
+                        IsEligible = isEligible,
+                    },
+                    Node(2) with
+                    {
+                        Details = Node(2).Details with { FreeBytes = null },
+                    },
+                ])
+                .Split(", so")[0]
+        );
+
+    private static string Warnings(PingReply[] all) => string.Join('\n', NodeComparison.WarningsOf(all));
+
+    private static PingReply Node(int number, int seconds = 0) =>
+        new(
+            new MasterId($"n{number}", Guid.NewGuid(), Guid.NewGuid()),
+            null,
+            0,
+            default,
+            default,
+            0,
+            false,
+            null,
+            NodeRole.Cache
+        )
+        {
+            Details = new(Clock: DateTimeOffset.UnixEpoch.AddSeconds(seconds), FreeBytes: Plenty),
+        };
+}

@@ -1,0 +1,60 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Registry;
+
+namespace Diststore.Core.Tests.Registry;
+
+/// <summary>The reasons that an election gives.</summary>
+public sealed class ElectionTests
+{
+    [Theory]
+    [InlineData("a is the only candidate, with 1 key", 1)]
+    [InlineData("b is the candidate with the most keys (b: 1,200 keys, a: 3 keys)", 3, 1200)]
+    [InlineData("a is the first by name of the candidates with the most keys (a: 2 keys, b: 2 keys)", 2, 2)]
+    [InlineData("(g: 7 keys, f: 6 keys, e: 5 keys, d: 4 keys, c: 3 keys, and 2 more)", 1, 2, 3, 4, 5, 6, 7)]
+    public void A_learner_wins_by_its_keys(string reason, params int[] keys)
+    {
+        PingReply[] ranked = Election.RankLearners(keys.Select(static (count, i) => Node($"{(char)('a' + i)}", count)));
+        Assert.EndsWith(reason, Election.Explain(ranked), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_first_write_counts_as_a_key()
+    {
+        ViewChange first = Elect(writer: "b", Node("a", 0), Node("b", 0));
+        Assert.EndsWith("most keys (b: 1 key with its first write, a: 0 keys)", first.Reason, StringComparison.Ordinal);
+        Assert.Equal("a is the only candidate, with 0 keys", first.LearnerReason);
+    }
+
+    [Fact]
+    public void Replicated_data_wins_over_more_keys()
+    {
+        ViewChange first = Elect(
+            writer: null,
+            Node("a", 9),
+            Node("b", 0) with
+            {
+                HasReplicatedData = true,
+                Details = new(StoredKeys: 2),
+            }
+        );
+        Assert.EndsWith("only b has data on its disk: 2 keys", first.Reason, StringComparison.Ordinal);
+    }
+
+    private static ViewChange Elect(string? writer, params PingReply[] nodes) =>
+        Election.CreateFirstView(nodes, writer, Guid.NewGuid(), Guid.NewGuid())!;
+
+    private static PingReply Node(string name, long keys) =>
+        new(
+            new MasterId(name, Guid.NewGuid(), Guid.NewGuid()),
+            null,
+            0,
+            default,
+            default,
+            keys,
+            false,
+            null,
+            NodeRole.Cache
+        );
+}

@@ -1,0 +1,178 @@
+using System.Diagnostics;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Core.Tests.Replication;
+
+/// <summary>Limits of a primary: keys are read together, answers have a maximum size, and no loop spins.</summary>
+public sealed class PrimaryBoundsTests : IAsyncLifetime
+{
+    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
+
+    private readonly FailingStore _store = new();
+    private readonly OneNode _transport = new();
+    private Node? _node;
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public Task DisposeAsync() => _node?.StopAsync() ?? Task.CompletedTask;
+
+    [Fact]
+    public async Task With_too_few_in_sync_the_expiry_sweep_retries_once_a_second()
+    {
+        await ExpiredAsync(2000);
+        Node node = Start(minInSync: 2);
+        Assert.Equal(WriteOutcome.Unavailable, (await WriteAsync(node, "x", 1)).Outcome);
+
+        // Three more attempts take at least two pauses of a second. A loop that spins makes thousands.
+        int before = _store.Reads.Expired;
+        long began = Stopwatch.GetTimestamp();
+        while (_store.Reads.Expired < before + 3)
+        {
+            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, "the sweep has ended");
+            await Task.Yield();
+        }
+
+        Assert.True(
+            Stopwatch.GetElapsedTime(began) > TimeSpan.FromSeconds(1),
+            $"three requests within {Stopwatch.GetElapsedTime(began)}"
+        );
+    }
+
+    [Fact]
+    public async Task Two_thousand_entries_that_expire_at_once_become_tombstones()
+    {
+        await ExpiredAsync(2000);
+        Node node = Start(minInSync: 1);
+        Assert.Equal(WriteOutcome.Created, (await WriteAsync(node, "x", 1)).Outcome);
+
+        long began = Stopwatch.GetTimestamp();
+        while (_store.State.Entries > 1)
+        {
+            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, $"{_store.State.Entries} entries are left");
+            await Task.Yield();
+        }
+    }
+
+    [Fact]
+    public async Task The_keys_of_a_batch_are_read_together_and_without_their_values()
+    {
+        Node node = Start(minInSync: 1);
+        await WriteAsync(node, "first", 1);
+        (_, int headers, int entries) = _store.Reads;
+
+        WriteResult[] results = await Task.WhenAll(
+            Enumerable.Range(0, 500).Select(i => WriteAsync(node, $"key-{i}", 1))
+        );
+
+        Assert.All(results, static result => Assert.Equal(WriteOutcome.Created, result.Outcome));
+        Assert.InRange(_store.Reads.Headers - headers, 1, 100);
+        Assert.Equal(entries, _store.Reads.Entries);
+    }
+
+    [Fact]
+    public async Task Reads_of_many_keys_end_at_a_number_of_bytes()
+    {
+        Node node = Start(minInSync: 1);
+        string[] keys = [.. Enumerable.Range(0, 6).Select(static i => $"key-{i}")];
+        foreach (string key in keys)
+        {
+            await WriteAsync(node, key, 400_000);
+        }
+
+        ReadResult?[] shown = await node.FindManyLocallyAsync(["none", .. keys], 1 << 20);
+        ReadResult?[] least = await node.FindManyLocallyAsync(keys, 1);
+
+        Assert.Equal(
+            [false, true, true, false, false, false, false],
+            shown.Select(static result => result is not null)
+        );
+        Assert.Equal([true, false, false, false, false, false], least.Select(static result => result is not null));
+    }
+
+    [Fact]
+    public async Task A_position_beyond_a_finished_epoch_is_gone_at_once_and_one_of_this_epoch_waits()
+    {
+        Node node = Start(minInSync: 1);
+        LogPosition written = (await WriteAsync(node, "key", 1)).Version;
+
+        Reply<ChangesResult> over = await node.Api.Primary.ReadChangesAsync(
+            new ChangesQuery(new LogPosition(written.Epoch - 1, written.Sequence + 1000), TimeSpan.Zero)
+        );
+        Reply<ChangesResult> ahead = await node.Api.Primary.ReadChangesAsync(
+            new ChangesQuery(written with { Sequence = written.Sequence + 1000 }, TimeSpan.Zero)
+        );
+
+        Reply<ChangesResult> lost = await node.Api.Primary.ReadChangesAsync(
+            new ChangesQuery(new LogPosition(written.Epoch + 1000, 1), TimeSpan.Zero)
+        );
+
+        Assert.Equal(RefusalCode.Gone, over.Refusal?.Code);
+        Assert.Equal(RefusalCode.Gone, lost.Refusal?.Code); // no primary had that epoch
+        Assert.Null(ahead.Refusal);
+        Assert.Empty(ahead.Value!.Entries);
+    }
+
+    [Fact]
+    public async Task A_local_only_entry_is_acknowledged_soon_with_any_maximum_staleness()
+    {
+        Node node = Start(minInSync: 1, maxStaleness: TimeSpan.FromHours(1));
+        await WriteAsync(node, "key", 1);
+
+        WriteResult result = await node.Api.Named.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
+
+        Assert.Equal(WriteOutcome.Created, result.Outcome);
+    }
+
+    private static Task<WriteResult> WriteAsync(Node node, string key, int bytes) =>
+        node.WriteAsync(new Write(key, new byte[bytes])).AsTask();
+
+    private async Task ExpiredAsync(int count)
+    {
+        foreach (int[] part in Enumerable.Range(0, count).Chunk(500))
+        {
+            LogPosition last = _store.State.Last;
+            var batch = new Batch(
+                last,
+                [
+                    .. part.Select(
+                        (number, i) =>
+                            new Entry(
+                                $"old-{number}",
+                                [1],
+                                null,
+                                new LogPosition(1, last.Sequence + 1 + i),
+                                DateTimeOffset.UnixEpoch
+                            )
+                    ),
+                ],
+                DateTimeOffset.UnixEpoch
+            );
+            await _store.AppendAsync(1, batch);
+            await _store.ApplyAsync(batch.Last);
+        }
+    }
+
+    private Node Start(int minInSync, TimeSpan? maxStaleness = null)
+    {
+        _node = new NodeBuilder(_store, _transport)
+        {
+            Settings = new NodeSettings
+            {
+                Name = OneNode.Name,
+                MinInSync = minInSync,
+                MaxStaleness = maxStaleness ?? TimeSpan.FromSeconds(1),
+            },
+        }.Build();
+        _node.Start();
+        return _node;
+    }
+}

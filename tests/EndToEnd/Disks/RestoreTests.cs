@@ -1,0 +1,73 @@
+using System.Net;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+
+namespace Diststore.EndToEnd.Tests.Disks;
+
+/// <summary>A restore to a disk that is too small.</summary>
+public sealed class RestoreTests
+{
+    private const int Values = 30;
+    private const int ValueBytes = 1 << 20;
+
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task A_disk_that_fills_up_is_said_and_a_second_try_with_room_restores_all()
+    {
+        using SmallDisk disk = SmallDisk.Mount("24m");
+        using var directory = new TempDirectory();
+        int[] ports = Ports.Free(3, [IPAddress.Loopback]);
+        string[] settings = [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false"];
+        SiloProcess Node(string folder) =>
+            new(
+                "lone",
+                IPAddress.Loopback,
+                ports[0],
+                directory.Path,
+                [.. settings, $"Data:Path={folder}"],
+                network: null,
+                []
+            );
+        string file = Path.Combine(directory.Path, "backup");
+        using (SiloProcess node = Node(Path.Combine(directory.Path, "original")))
+        {
+            node.Start();
+            await node.WaitUntilReadyAsync();
+            byte[] value = new byte[ValueBytes];
+            for (int number = 0; number < Values; number++)
+            {
+                Random.Shared.NextBytes(value);
+                using var body = new ByteArrayContent(value);
+                Assert.Equal(201, (await node.Http.SendAsync(HttpMethod.Put, $"/v1/kv/long-{number}", body)).Status);
+            }
+
+            await File.WriteAllBytesAsync(
+                file,
+                (await node.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Body
+            );
+            node.Process.Terminate();
+            Assert.Equal(0, await node.Process.WaitForExitAsync(Timeout));
+        }
+
+        string folder = Path.Combine(disk.Path, "data");
+        using SiloProcess restored = Node(folder);
+        (int exit, string output) = await restored.RunAsync(Timeout, "--restore", file);
+        Assert.True(exit == 1, $"exit code {exit}: {output}");
+        Assert.True(
+            output.Split('\n').Length == 1 && output.Contains("was not restored", StringComparison.Ordinal),
+            output
+        );
+        long left = Directory
+            .EnumerateFiles(folder, "*", SearchOption.AllDirectories)
+            .Sum(static path => new FileInfo(path).Length);
+        Assert.True(left < 1 << 16, $"{left} bytes were left behind");
+
+        disk.Resize("200m");
+        (exit, output) = await restored.RunAsync(Timeout, "--restore", file);
+        Assert.True(exit == 0, output);
+        restored.Start();
+        await restored.WaitUntilReadyAsync();
+        Assert.Equal(ValueBytes, (await restored.Http.ReadAsync($"long-{Values - 1}")).Body.Length);
+    }
+}

@@ -1,0 +1,53 @@
+using System.Net;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.EndToEnd.Tests.Workloads;
+using Diststore.Tests.Common;
+using Xunit.Abstractions;
+
+namespace Diststore.EndToEnd.Tests.Failovers;
+
+/// <summary>
+/// If one node fails, the <see cref="PlainClients"/> at a gateway and at the other nodes see only a pause.
+/// </summary>
+[Collection(nameof(Alone))]
+[Trait("Part", "failovers")]
+public sealed class ClientFailoverTests(ITestOutputHelper output)
+{
+    [Fact, Trait("Category", "long")]
+    public Task The_primary_is_killed_and_the_next_one_freezes() =>
+        RunAsync((Fault.Kill, NodeRole.Primary), (Fault.Freeze, NodeRole.Primary));
+
+    [Theory, Trait("Category", "nightly")]
+    [InlineData(Fault.Kill)]
+    [InlineData(Fault.Freeze)]
+    [InlineData(Fault.Stop)]
+    public Task A_fault_hits_each_role_in_turn(Fault fault) =>
+        RunAsync([.. Enum.GetValues<NodeRole>().Select(role => (fault, role))]);
+
+    private async Task RunAsync(params (Fault Fault, NodeRole Role)[] faults)
+    {
+        int[] ports = Ports.Free(2, [IPAddress.Any]);
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[0]}"] }
+        );
+        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={ports[1]}");
+        await using PlainClients atGateway = await PlainClients.StartAsync(new(IPAddress.Loopback, ports[1]));
+        foreach ((Fault fault, NodeRole role) in faults)
+        {
+            SiloProcess victim = await cluster.WaitForRoleAsync(role);
+            SiloProcess[] survivors = [.. cluster.Nodes.Except([victim])];
+            await using PlainClients atOne = await PlainClients.StartAsync(new(survivors[0].Address, ports[0]));
+            await using PlainClients atOther = await PlainClients.StartAsync(new(survivors[1].Address, ports[0]));
+            Task WaitForStepsAsync() =>
+                Task.WhenAll(new[] { atGateway, atOne, atOther }.Select(each => each.WaitForStepsAsync(cluster)));
+
+            await WaitForStepsAsync();
+            Task requeues = JobLoad.WaitForRequeuesAsync();
+            await cluster.FailAndRecoverAsync(victim, fault, WaitForStepsAsync);
+            await requeues;
+            await WaitForStepsAsync();
+            output.WriteLine($"{fault} of the {role}:\n{atGateway}\n{atOne}\n{atOther}");
+        }
+    }
+}

@@ -1,0 +1,50 @@
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+
+namespace Diststore.EndToEnd.Tests.Membership;
+
+/// <summary>What the cluster says about nodes without a role that are gone.</summary>
+[Trait("Category", "nightly")]
+public sealed class DownNodeTests
+{
+    [SkippableFact]
+    public async Task A_killed_node_is_reported_until_an_operator_forgets_it_and_a_stopped_one_is_not()
+    {
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 4 });
+        await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
+        ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
+        SiloProcess[] others = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
+        (SiloProcess voter, SiloProcess last, SiloProcess primary) = (others[0], others[1], cluster[view.Primary!]);
+        Assert.Same(cluster.Nodes[^1], last); // no voter
+
+        last.Process.Terminate();
+        await last.Process.WaitForExitAsync(Eventually.Timeout);
+        await SaysAsync("; all 3 nodes answer.");
+
+        last.Start();
+        await SaysAsync("all 4 nodes answer");
+        last.Kill();
+        await SaysAsync($"WARNING: {last.Name}: this node is down since");
+
+        (int code, string output) = await primary.RunAsync(Eventually.Timeout, "--forget", last.Name);
+        Assert.True(code == 0, output);
+        await SaysAsync("; all 3 nodes answer.");
+
+        voter.Kill();
+        await SaysAsync($"the voter {voter.Name} does not answer, so the loss of {primary.Name}");
+
+        Task SaysAsync(string words) =>
+            Eventually.TrueAsync(
+                async () =>
+                {
+                    (_, string check) = await ChildProcess.RunAsync(
+                        Path.GetTempPath(),
+                        [.. Programs.Cli, "check", "--url", primary.Http.Url]
+                    );
+                    return check.Contains(words, StringComparison.Ordinal) ? null : check;
+                },
+                Eventually.Timeout,
+                cluster.Tails
+            );
+    }
+}

@@ -1,0 +1,340 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Text.RegularExpressions;
+using Deque.AxeCore.Commons;
+using Deque.AxeCore.Playwright;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+using Microsoft.Playwright;
+
+namespace Diststore.EndToEnd.Tests.Monitoring;
+
+/// <summary>The dashboard at <c>/ui/</c>, in a real browser and with real nodes.</summary>
+public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixture<DashboardTests.Machine>
+{
+    private static readonly string[] Views = ["", "hot", "keys", "keys?new", "events", "operate"];
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_new_key_appears_in_the_list_and_among_the_live_changes()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        IPage page = await machine.OpenAsync("keys?prefix=new%2F");
+        await page.GetByText("No key begins with new/").WaitForAsync();
+        await page.GetByLabel("Live changes").CheckAsync();
+        await page.GetByText("Waiting for the next change").WaitForAsync();
+
+        await page.GetByRole(AriaRole.Link, new() { Name = "New key" }).ClickAsync();
+        await page.GetByLabel("Key", new() { Exact = true }).FillAsync("new/ä b");
+        await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true }).FillAsync("hello");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
+
+        await page.GetByRole(AriaRole.Region, new() { Name = "Value" }).GetByText("hello").WaitForAsync();
+        await page.GetByRole(AriaRole.Region, new() { Name = "Keys" })
+            .GetByRole(AriaRole.Link, new() { Name = "ä b" })
+            .WaitForAsync();
+        await page.GetByRole(AriaRole.Region, new() { Name = "Live changes" }).GetByText("new/ä b").WaitForAsync();
+        Assert.Equal("hello", (await machine.Api.ReadStrongAsync("new/ä b")).Text);
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task The_overview_can_be_left_and_the_editor_keeps_mixed_line_ends()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        await machine.Api.PutUntilDoneAsync("mixed", "one\r\ntwo\nthree\r\nfour\rfive", machine.Cluster.Tails);
+        IPage page = await machine.OpenAsync("");
+        var errors = new ConcurrentQueue<string>();
+        page.PageError += (_, error) => errors.Enqueue(error);
+        await page.Locator(".line canvas").First.WaitForAsync();
+
+        await page.EvaluateAsync("location.hash = '#/keys?key=mixed'");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).ClickAsync();
+        await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true })
+            .FillAsync("ONE\ntwo\nnew\nthree\nfour\nfive");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
+        await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).WaitForAsync();
+
+        Assert.Equal("ONE\r\ntwo\nnew\r\nthree\r\nfour\rfive", (await machine.Api.ReadStrongAsync("mixed")).Text);
+        Assert.Empty(errors);
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_hash_is_found_by_its_database_and_folder_and_cannot_be_edited()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
+        await wire.SendAsync("SELECT 7", "HSET user:1 name \u00c3\u009cmit", "EXPIRE user:1 9000");
+
+        IPage page = await machine.OpenAsync("keys");
+        await page.GetByLabel("Database").SelectOptionAsync(new SelectOptionValue { Label = "7 (1 key)" });
+        await page.GetByRole(AriaRole.Link, new() { Name = "user:" }).ClickAsync();
+        await page.GetByText("hash, 1 element, expires in").WaitForAsync();
+        await page.GetByRole(AriaRole.Link, new() { Name = "1", Exact = true }).ClickAsync();
+
+        await page.GetByRole(AriaRole.Cell, new() { Name = "Ümit" }).WaitForAsync();
+        Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_long_list_is_shown_with_its_length_and_in_pages()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
+        await wire.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 2000).Select(static i => $"job-{i}"))}");
+
+        IPage page = await machine.OpenAsync("keys?key=jobs");
+
+        foreach (string region in new[] { "Keys", "Value" })
+        {
+            await page.GetByRole(AriaRole.Region, new() { Name = region })
+                .GetByText("list, 2,000 elements")
+                .WaitForAsync();
+        }
+
+        foreach (
+            (string button, string element) in new[]
+            {
+                ("Next", "job-39"),
+                ("Last", "job-1999"),
+                ("Previous", "job-1960"),
+            }
+        )
+        {
+            await page.GetByRole(AriaRole.Button, new() { Name = button }).ClickAsync();
+            await page.GetByRole(AriaRole.Cell, new() { Name = element, Exact = true }).WaitForAsync();
+        }
+
+        Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_token_is_not_called_invalid_while_its_request_waits()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        IPage page = await machine.OpenAsync("");
+        await page.RouteAsync("**/v1/**", static route =>
+            route.Request.Headers.GetValueOrDefault("authorization") == "Bearer valid"
+                ? Task.CompletedTask // no answer, as in an outage
+                : route.FulfillAsync(new() { Status = 401 })
+        );
+        ILocator token = page.GetByLabel("Token", new() { Exact = true });
+        ILocator refusal = page.GetByText("This token is not valid");
+
+        await token.FillAsync("wrong");
+        await token.PressAsync("Enter");
+        await refusal.WaitForAsync();
+        await token.FillAsync("valid");
+        await token.PressAsync("Enter");
+
+        await page.GetByText(new Regex("Waiting for the cluster|The state of the cluster is unknown")).WaitForAsync();
+        Assert.Equal(0, await refusal.CountAsync());
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Of_two_tabs_that_edit_a_key_the_second_is_told()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        await machine.Api.PutUntilDoneAsync("shared", "old", machine.Cluster.Tails);
+        IPage[] tabs = [await machine.OpenAsync("keys?key=shared"), await machine.OpenAsync("keys?key=shared")];
+        foreach (IPage tab in tabs)
+        {
+            await tab.GetByRole(AriaRole.Button, new() { Name = "Edit" }).ClickAsync();
+        }
+
+        await SaveAsync(tabs[0], "of the first");
+        await tabs[0].GetByRole(AriaRole.Button, new() { Name = "Edit" }).WaitForAsync();
+        await SaveAsync(tabs[1], "of the second");
+        await tabs[1].GetByText("Another client has changed this key").WaitForAsync();
+        Assert.Equal("of the first", await ReadAsync());
+
+        await tabs[1].GetByRole(AriaRole.Button, new() { Name = "Replace it with mine" }).ClickAsync();
+        await tabs[1].GetByRole(AriaRole.Button, new() { Name = "Edit" }).WaitForAsync();
+        Assert.Equal("of the second", await ReadAsync());
+
+        // The first tab follows the key.
+        await tabs[0].GetByText("of the second").WaitForAsync();
+        await Task.WhenAll(tabs.Select(static tab => tab.CloseAsync()));
+
+        static async Task SaveAsync(IPage tab, string value)
+        {
+            await tab.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true }).FillAsync(value);
+            await tab.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
+        }
+
+        async Task<string> ReadAsync() => (await machine.Api.ReadStrongAsync("shared")).Text;
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Every_view_can_be_used_with_a_screen_reader()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        await machine.Api.PutUntilDoneAsync("read", "1", machine.Cluster.Tails);
+        Assert.Equal(200, (await machine.Api.GetAsync("read")).Status);
+        IPage page = await machine.OpenAsync("");
+        foreach (ColorScheme scheme in (ColorScheme[])[ColorScheme.Light, ColorScheme.Dark])
+        {
+            await page.EmulateMediaAsync(new() { ColorScheme = scheme, ReducedMotion = ReducedMotion.Reduce });
+            foreach (string view in Views)
+            {
+                await page.EvaluateAsync($"location.hash = '#/{view}'");
+                await page.Locator("h1").WaitForAsync();
+                AxeResult result = await page.RunAxe();
+                string problems = string.Join(
+                    '\n',
+                    result
+                        .Violations.Where(static violation => violation.Impact is "serious" or "critical")
+                        .Select(violation =>
+                            $"{scheme} #/{view}: {violation.Help}: {string.Join(", ", violation.Nodes.Select(static node => node.Html))}"
+                        )
+                );
+                Assert.True(problems.Length == 0, problems);
+            }
+        }
+
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task A_hot_key_is_on_the_page()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        IPage page = await machine.OpenAsync("hot");
+        await machine.Api.PutUntilDoneAsync("loud", "1", machine.Cluster.Tails);
+        ILocator key = page.GetByRole(AriaRole.Link, new() { Name = "loud", Exact = true });
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                for (int i = 0; i < 20; i++)
+                {
+                    Assert.Equal(200, (await machine.Api.GetAsync("loud")).Status);
+                }
+
+                return await key.CountAsync() > 0 ? null : await page.Locator("main").InnerTextAsync();
+            },
+            Eventually.Timeout
+        );
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task A_slow_disk_is_named_by_the_page()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        ClusterView view = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
+        SiloProcess master = machine.Cluster[view.Secondary!];
+        using SyscallFault slow = await SyscallFault.DelayAsync(
+            master.Process,
+            "fsync,fdatasync",
+            TimeSpan.FromMilliseconds(200)
+        );
+        for (int i = 0; i < 5; i++)
+        {
+            await machine.Api.PutUntilDoneAsync("slow", $"{i}", machine.Cluster.Tails);
+        }
+
+        IPage page = await machine.OpenAsync("");
+        await page.GetByText($"The disk of {master.Name} is slow: fsyncs take up to").WaitForAsync();
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_page_shows_how_far_a_long_sync_is()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        ClusterView view = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
+        SiloProcess primary = machine.Cluster[view.Primary!];
+        SiloProcess secondary = machine.Cluster[view.Secondary!];
+        SiloProcess learner = machine.Cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
+        for (int i = 0; i < 90; i++) // the sync must last longer than a few updates of the page on a slow machine
+        {
+            await primary.Http.PutUntilDoneAsync($"long/{i}", new string('x', 1 << 20), machine.Cluster.Tails);
+        }
+
+        IPage page = await machine.OpenAsync("", primary);
+        using (await SyscallFault.DelayAsync(learner.Process, "write", TimeSpan.FromMilliseconds(150)))
+        {
+            secondary.Kill();
+            await page.GetByText(new Regex($"{learner.Name} becomes the secondary \\(\\d+ %")).WaitForAsync();
+        }
+
+        await page.GetByRole(
+                AriaRole.Heading,
+                new() { Name = $"{secondary.Name} is down, and every write is still on two nodes" }
+            )
+            .WaitForAsync();
+        await page.GetByRole(AriaRole.Row).Filter(new() { HasText = secondary.Name }).GetByText("down").WaitForAsync();
+        await page.CloseAsync();
+        secondary.Start();
+        await secondary.WaitUntilReadyAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_page_of_a_lost_primary_says_so_and_that_of_another_node_shows_the_failover()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        ClusterView before = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
+        SiloProcess primary = machine.Cluster[before.Primary!];
+        IPage lost = await machine.OpenAsync("", primary);
+        await lost.GetByRole(AriaRole.Heading, new() { Name = "Every write is on two nodes" }).WaitForAsync();
+        await lost.GetByText($"seen from {primary.Name}").WaitForAsync();
+
+        primary.Kill();
+        await lost.GetByText("The dashboard shows the last known state").WaitForAsync();
+        await lost.CloseAsync();
+        IPage page = await machine.OpenAsync("", machine.Cluster[before.Secondary!]);
+        await page.GetByText(new Regex($"took over from {primary.Name}")).First.WaitForAsync();
+
+        // Writes go on.
+        await page.EvaluateAsync("location.hash = '#/keys?new'");
+        await page.GetByLabel("Key", new() { Exact = true }).FillAsync("after");
+        await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true }).FillAsync("still here");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
+        await page.GetByRole(AriaRole.Region, new() { Name = "Value" }).GetByText("still here").WaitForAsync();
+        await page.CloseAsync();
+        primary.Start();
+        await primary.WaitUntilReadyAsync();
+    }
+
+    /// <summary>Three nodes and the browser. Empty if the browser is missing.</summary>
+    public sealed class Machine : IAsyncLifetime
+    {
+        private ProcessCluster? _cluster;
+        private Browser? _browser;
+
+        internal ProcessCluster Cluster => _cluster!;
+
+        internal int RedisPort { get; } = Ports.Free(1, [IPAddress.Any])[0];
+
+        internal HttpApi Api => Cluster.Running.Last().Http;
+
+        /// <inheritdoc/>
+        public async Task InitializeAsync()
+        {
+            if (Browser.Missing is null)
+            {
+                var shape = new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={RedisPort}"] };
+                _cluster = await ProcessCluster.StartAsync(shape);
+                await Api.PutUntilDoneAsync("first", "1", _cluster.Tails);
+                _browser = await Browser.StartAsync();
+            }
+        }
+
+        /// <inheritdoc/>
+        public async Task DisposeAsync()
+        {
+            await (_browser?.DisposeAsync() ?? ValueTask.CompletedTask);
+            await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+        }
+
+        /// <summary>Opens a view of the page, by default at the last node.</summary>
+        internal Task<IPage> OpenAsync(string view, SiloProcess? node = null) =>
+            _browser!.OpenAsync($"{(node?.Http ?? Api).Url}/ui/#/{view}");
+    }
+}

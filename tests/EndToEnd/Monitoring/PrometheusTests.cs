@@ -1,0 +1,366 @@
+using System.Diagnostics;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+using Xunit.Abstractions;
+
+namespace Diststore.EndToEnd.Tests.Monitoring;
+
+/// <summary>
+/// The files in <c>observability</c> with a real Prometheus, which watches three nodes and a gateway. The test replaces
+/// only addresses and times.
+/// </summary>
+[Trait("Category", "nightly")]
+public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposable
+{
+    private const string WritesRefused = "DiststoreWritesRefused";
+    private const string NodeDown = "DiststoreNodeDown";
+    private const string MastersNotInSync = "DiststoreMastersNotInSync";
+    private const string RegistryUnreachable = "DiststoreRegistryUnreachable";
+
+    // The only voter is no node here; alerts.test.yaml has a case.
+    private const string VoterMissing = "DiststoreVoterMissing";
+    private const string EpochsDiffer = "DiststoreEpochsDiffer";
+
+    // Needs a disk that changes data; alerts.test.yaml has a case.
+    private const string StoreDiffers = "DiststoreStoreDiffers";
+    private const string BackupTooOld = "DiststoreBackupTooOld";
+    private const string QuotaNearlyUsed = "DiststoreQuotaNearlyUsed";
+    private const string DiskNearlyFull = "DiststoreDiskNearlyFull";
+    private const string CertificateExpires = "DiststoreCertificateExpires";
+    private const string CertificateNotUsed = "DiststoreCertificateNotUsed";
+
+    private const int DiskBytes = 128 << 20;
+    private const int ValueBytes = 1 << 20;
+    private const int QuotaBytes = 15 * ValueBytes;
+
+    // These need minutes of Redis traffic; alerts.test.yaml has cases.
+    private static readonly string[] RedisAlerts = ["DiststoreRedisErrors", "DiststoreRedisSlow", "DiststoreQueueLong"];
+    private static readonly string Files = Path.Combine(Programs.Root(), "observability");
+
+    private readonly TempDirectory _directory = new();
+    private readonly TrialAuthority _authority = TrialAuthority.Create(
+        "a CA for tests",
+        DateTimeOffset.UtcNow.AddDays(-1),
+        DateTimeOffset.UtcNow.AddYears(1)
+    );
+    private readonly HashSet<string> _fired = new(StringComparer.Ordinal);
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
+
+    private string RulesFile => Path.Combine(_directory.Path, "alerts.yaml");
+
+    private string CertificateFile => Path.Combine(_directory.Path, "certificate.pem");
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        _authority.Dispose();
+        _directory.Dispose();
+    }
+
+    [SkippableTheory]
+    [InlineData("check", "alerts.yaml")]
+    [InlineData("test", "alerts.test.yaml")]
+    public async Task The_rules_pass_the_checks_of_promtool(string command, string file)
+    {
+        Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
+        string path = Path.Combine(Files, "prometheus", file);
+        using ChildProcess process = ChildProcess.Start(
+            _directory.Path,
+            "promtool",
+            ["promtool", command, "rules", path]
+        );
+        Assert.True(await process.WaitForExitAsync(Eventually.Timeout) == 0, process.Output);
+    }
+
+    [SkippableFact]
+    public async Task Every_alert_fires_and_resolves_and_every_query_of_the_dashboard_returns_data()
+    {
+        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
+        using SmallDisk disk = SmallDisk.Mount($"{DiskBytes}");
+        using Lan lan = Lan.Create(4); // the fourth machine is for the gateway and Prometheus
+        NetworkNamespace monitor = lan.Machines[3];
+        IssueCertificate(days: 300);
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
+            new ClusterShape
+            {
+                Nodes = 3,
+                HasSeparateVoter = true,
+                Lan = lan,
+                Settings =
+                [
+                    $"Data:MaxBytes={QuotaBytes}",
+                    $"Https:CertificateFile={CertificateFile}",
+                    $"Https:KeyFile={CertificateFile}",
+                ],
+                Prepare = data =>
+                {
+                    Directory.CreateDirectory(data);
+                    Directory.CreateSymbolicLink(Path.Combine(data, "node-03"), disk.Path);
+                },
+            }
+        );
+        using GatewayProcess gateway = await cluster.StartGatewayAsync(monitor, "Redis:Port=6379");
+        CopyConfiguration(cluster);
+        File.Copy(Path.Combine(Files, "prometheus", "alerts.yaml"), RulesFile);
+        DateTimeOffset start = DateTimeOffset.UtcNow;
+        using PrometheusServer prometheus = await PrometheusServer.StartAsync(monitor, _directory.Path);
+        HttpApi[] servers = [gateway.Http, .. cluster.Nodes.Select(static node => node.Http)];
+        await UseAsync(servers, cluster);
+        await RestartAsync(cluster, prometheus, start);
+        await UseAsync(servers, cluster);
+        await ShortenWaitingTimesAsync(prometheus);
+
+        await ExpectAsync("no backup", BackupTooOld);
+        Assert.Equal(200, (await gateway.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Status);
+        await ExpectAsync("a backup");
+
+        string ballast = Path.Combine(disk.Path, "ballast");
+        foreach (int number in Enumerable.Range(1, 14))
+        {
+            await gateway.Http.PutUntilDoneAsync($"large {number}", new string('x', ValueBytes), cluster.Tails);
+        }
+
+        await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk.Path).AvailableFreeSpace * 9 / 10]);
+        IssueCertificate(days: 10);
+        await ExpectAsync(
+            "little space, and certificates that end soon",
+            QuotaNearlyUsed,
+            DiskNearlyFull,
+            CertificateExpires
+        );
+        File.Delete(ballast);
+        foreach (int number in Enumerable.Range(1, 3))
+        {
+            await gateway.Http.PutUntilDoneAsync($"large {number}", null, cluster.Tails);
+        }
+
+        await File.WriteAllTextAsync(CertificateFile, "broken");
+        await ExpectAsync("space, and certificates that cannot be used", CertificateExpires, CertificateNotUsed);
+        IssueCertificate(days: 300);
+        await ExpectAsync("new certificates");
+
+        ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
+        cluster.Voter.Stop();
+        await ExpectAsync("the voter is down", RegistryUnreachable);
+        cluster[view.Primary!].Kill();
+        await ExpectAsync("the primary was killed, and cannot be replaced", NodeDown, MastersNotInSync, WritesRefused);
+        await Eventually.TrueAsync(
+            async () =>
+                await gateway.Http.PutAsync("key", "2") is { Status: not 503 } answer ? $"a write: {answer}" : null,
+            Eventually.Timeout,
+            cluster.Tails
+        );
+
+        // The third node becomes a learner. The slow link makes its sync last long enough for Prometheus to see it.
+        cluster[view.Secondary!].Network!.Slow(megabits: 20);
+        await cluster.Voter.RunAsync();
+        await cluster.StartAgainAsync();
+        await ExpectAsync("the voter and the node are back");
+
+        await CutOffSecondaryAsync(lan, cluster);
+        await ExpectAsync("the secondary is cut off", EpochsDiffer, RegistryUnreachable, WritesRefused);
+        lan.Heal();
+        await ExpectAsync("the secondary is back");
+
+        _fired.UnionWith([VoterMissing, StoreDiffers, .. RedisAlerts]);
+        Assert.Equal(
+            AlertName()
+                .Matches(await File.ReadAllTextAsync(RulesFile))
+                .Select(static match => match.Groups[1].Value)
+                .Order(),
+            _fired.Order()
+        );
+        using ChildProcess exporter = StartAt(monitor, "prometheus-redis-exporter", "--check-keys=queue:*");
+        using ChildProcess producer = StartAt(
+            monitor,
+            "redis-cli",
+            "-r",
+            "-1",
+            "-i",
+            "0.1",
+            "RPUSH",
+            "queue:mail",
+            "job"
+        );
+        await CheckDashboardAsync(prometheus, start, () =>
+            ChildProcess.RunAsync(_directory.Path, monitor.Wrap(["redis-cli", "GET", "queue:mail"]))
+        );
+
+        // Waits until these alerts fire, or until none does.
+        async Task ExpectAsync(string situation, params string[] alerts)
+        {
+            await Eventually.TrueAsync(
+                async () =>
+                {
+                    string[] firing = await prometheus.FiringAsync();
+                    bool isExpected = alerts.Length == 0 ? firing.Length == 0 : !alerts.Except(firing).Any();
+                    return isExpected
+                        ? null
+                        : $"{situation}: expected [{string.Join(' ', alerts)}], and these fire: [{string.Join(' ', firing)}]";
+                },
+                Eventually.Timeout,
+                cluster.Tails
+            );
+            _fired.UnionWith(alerts);
+            output.WriteLine($"{_clock.Elapsed.TotalSeconds:0.0} s: {situation}: {string.Join(' ', alerts)}");
+        }
+    }
+
+    // Makes the requests that the dashboard counts.
+    private static async Task UseAsync(HttpApi[] servers, ProcessCluster cluster)
+    {
+        foreach (HttpApi server in servers)
+        {
+            await server.PutUntilDoneAsync("key", "1", cluster.Tails);
+            await server.GetAsync("key");
+            await server.GetAsync("missing");
+        }
+    }
+
+    // Prometheus still reaches the secondary.
+    private static async Task CutOffSecondaryAsync(Lan lan, ProcessCluster cluster)
+    {
+        SiloProcess secondary = cluster[
+            (await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Secondary!
+        ];
+        foreach (
+            NetworkNamespace other in cluster
+                .Nodes.Where(node => node != secondary)
+                .Select(static node => node.Network!)
+                .Append(lan.Server)
+        )
+        {
+            Lan.Cut(secondary.Network!, other);
+        }
+    }
+
+    // With the rules as they are shipped.
+    private async Task RestartAsync(ProcessCluster cluster, PrometheusServer prometheus, DateTimeOffset start)
+    {
+        SiloProcess primary = cluster[(await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Primary!];
+        primary.Process.Terminate();
+        Assert.Equal(0, await primary.Process.WaitForExitAsync(Eventually.Timeout));
+        await Eventually.TrueAsync(
+            async () =>
+                await prometheus.CountAsync($$"""ALERTS{alertname="{{NodeDown}}"}""", start, DateTimeOffset.UtcNow) > 0
+                    ? null
+                    : "Prometheus has not seen the restart",
+            Eventually.Timeout
+        );
+        await cluster.StartAgainAsync();
+        await cluster.WaitForTwoMastersAsync(primary, Eventually.Timeout);
+        Assert.Equal(0, await prometheus.CountAsync("""ALERTS{alertstate="firing"}""", start, DateTimeOffset.UtcNow));
+        output.WriteLine($"{_clock.Elapsed.TotalSeconds:0.0} s: the restart of a master raised no alert");
+    }
+
+    private async Task ShortenWaitingTimesAsync(PrometheusServer prometheus)
+    {
+        await File.WriteAllTextAsync(
+            RulesFile,
+            WaitingTime().Replace(await File.ReadAllTextAsync(RulesFile), "for: 1s")
+        );
+        await prometheus.ReloadAsync();
+    }
+
+    private void CopyConfiguration(ProcessCluster cluster)
+    {
+        string text = File.ReadAllText(Path.Combine(Files, "prometheus", "prometheus.yaml"));
+        foreach (
+            (string from, string to) in new[]
+            {
+                ("10.0.0.11:8181", $"{cluster[1].Http.Url}"),
+                ("10.0.0.12:8181", $"{cluster[2].Http.Url}"),
+                ("10.0.0.13:8181", $"{cluster[3].Http.Url}"),
+                ("10.0.0.20:8080", $"127.0.0.1:{cluster.GatewayPort}"),
+                ("_interval: 15s", "_interval: 1s"),
+            }
+        )
+        {
+            Assert.Contains(from, text, StringComparison.Ordinal);
+            text = text.Replace(from, to.Replace("http://", "", StringComparison.Ordinal), StringComparison.Ordinal);
+        }
+
+        File.WriteAllText(Path.Combine(_directory.Path, "prometheus.yaml"), text);
+    }
+
+    private void IssueCertificate(int days)
+    {
+        IssuedCertificate issued = _authority.Issue(
+            "node",
+            ["localhost"],
+            DateTimeOffset.UtcNow.AddDays(-1),
+            DateTimeOffset.UtcNow.AddDays(days)
+        );
+        File.WriteAllText(CertificateFile, issued.Certificate + "\n" + issued.Key);
+        if (!OperatingSystem.IsWindows())
+        {
+            File.SetUnixFileMode(CertificateFile, UnixFileMode.UserRead | UnixFileMode.UserWrite);
+        }
+    }
+
+    private ChildProcess StartAt(NetworkNamespace machine, params string[] command) =>
+        ChildProcess.Start(_directory.Path, command[0], machine.Wrap(command));
+
+    private static async Task CheckDashboardAsync(
+        PrometheusServer prometheus,
+        DateTimeOffset start,
+        Func<Task> causeError
+    )
+    {
+        using JsonDocument dashboard = JsonDocument.Parse(
+            await File.ReadAllTextAsync(Path.Combine(Files, "grafana", "diststore.json"))
+        );
+        List<string> silent = [.. QueriesIn(dashboard.RootElement).Select(WithVariables)];
+        Assert.NotEmpty(silent);
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await causeError();
+                foreach (string query in silent.ToArray())
+                {
+                    if (await prometheus.CountAsync(query, start, DateTimeOffset.UtcNow) > 0)
+                    {
+                        silent.Remove(query);
+                    }
+                }
+
+                return silent.Count == 0 ? null : "no data:\n" + string.Join('\n', silent);
+            },
+            Eventually.Timeout
+        );
+    }
+
+    // Queries of panels and variables have an id.
+    private static IEnumerable<string> QueriesIn(JsonElement element) =>
+        element.ValueKind switch
+        {
+            JsonValueKind.Array => element.EnumerateArray().SelectMany(QueriesIn),
+            JsonValueKind.Object when element.TryGetProperty("refId", out _) =>
+            [
+                (
+                    element.TryGetProperty("expr", out JsonElement query) ? query : element.GetProperty("query")
+                ).GetString()!,
+            ],
+            JsonValueKind.Object => element.EnumerateObject().SelectMany(static property => QueriesIn(property.Value)),
+            _ => [],
+        };
+
+    private static string WithVariables(string query) =>
+        LabelValues()
+            .Replace(query, "group by ($2) ($1)")
+            .Replace("$__rate_interval", "10s", StringComparison.Ordinal)
+            .Replace("$cluster", ".*", StringComparison.Ordinal)
+            .Replace("$node", ".*", StringComparison.Ordinal);
+
+    [GeneratedRegex(@"^label_values\((.+), (\w+)\)$")]
+    private static partial Regex LabelValues();
+
+    [GeneratedRegex(@"- alert: (\w+)")]
+    private static partial Regex AlertName();
+
+    [GeneratedRegex(@"for: \w+")]
+    private static partial Regex WaitingTime();
+}

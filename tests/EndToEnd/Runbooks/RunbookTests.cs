@@ -1,0 +1,173 @@
+using System.Text.RegularExpressions;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+
+namespace Diststore.EndToEnd.Tests.Runbooks;
+
+/// <summary>
+/// Runs every command of docs/runbooks as written, as root on machines with the addresses of the documentation. Each
+/// page continues with the cluster that the page before it left. <c>Runbooks/run.sh</c> has the machines.
+/// </summary>
+public sealed partial class RunbookTests
+{
+    // In the order of the run. The last pages leave fewer nodes.
+    private static readonly string[] Pages =
+    [
+        "first-cluster",
+        "move-from-redis",
+        "grow",
+        "connect-programs",
+        "replace-a-dead-machine",
+        "rotate-secrets",
+        "back-up-and-restore",
+        "lost-writes",
+        "upgrade",
+        "change-an-address",
+        "remove-a-node",
+        "lost-voters",
+        "lost-masters",
+    ];
+
+    // The index has no commands, and the alerts refer to the other pages.
+    private static readonly string[] WithoutCommands = ["README", "alerts"];
+
+    // Options that confirm what an operator types.
+    private static readonly (string Command, string Confirmed)[] Questions =
+    [
+        ("diststore restore ", "diststore restore --yes "),
+        ("diststore force-election ", "diststore force-election --accept-data-loss "),
+        ("diststore voters new", "diststore voters new --yes"),
+    ];
+
+    private static readonly string Folder = Path.Combine(Programs.Root(), "docs/runbooks");
+
+    [Fact]
+    public void Every_page_is_run_or_has_no_commands()
+    {
+        IEnumerable<string> pages = Directory
+            .EnumerateFiles(Folder, "*.md")
+            .Select(static file => Path.GetFileNameWithoutExtension(file));
+        Assert.Equal(Pages.Order(StringComparer.Ordinal), pages.Except(WithoutCommands).Order(StringComparer.Ordinal));
+        Assert.All(Pages, static page => Assert.NotEmpty(Block.Of(page)));
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Every_command_works_as_written()
+    {
+        Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
+        Skip.If(Programs.Find("dpkg-deb") is null, "the runbooks are for Debian");
+        Skip.If(Programs.Find("redis-server") is null, "redis-server is not installed");
+        Skip.If(Programs.Find("haproxy") is null, "haproxy is not installed");
+        using var directory = new TempDirectory();
+        string steps = Directory.CreateDirectory(Path.Combine(directory.Path, "steps")).FullName;
+        var shown = new List<(string Step, Block Block)>();
+        foreach (
+            (string page, Block block, string machine) in Pages.SelectMany(static page =>
+                Block.Of(page).SelectMany(block => block.Machines.Select(machine => (page, block, machine)))
+            )
+        )
+        {
+            string step = Path.Combine(steps, $"{shown.Count:000}.{page}.{machine}");
+            await File.WriteAllTextAsync(
+                step,
+                Questions.Aggregate(block.Commands, static (text, question) =>
+                    text.Replace(question.Command, question.Confirmed, StringComparison.Ordinal)
+                )
+            );
+            shown.Add((step, block));
+        }
+
+        string script = Path.Combine(Programs.Root(), "tests/EndToEnd/Runbooks/run.sh");
+        using ChildProcess run = ChildProcess.Start(
+            directory.Path,
+            "runbooks",
+            [
+                "unshare",
+                "--mount",
+                "--pid",
+                "--fork",
+                "--kill-child",
+                "--mount-proc",
+                "bash",
+                script,
+                Programs.Configuration,
+                steps,
+            ]
+        );
+        Assert.True(await run.WaitForExitAsync(TimeSpan.FromMinutes(20)) == 0, run.Tail(60));
+
+        var wrong = shown
+            .Select(static step => (step.Block, Output: File.ReadAllText($"{step.Step}.out")))
+            .Where(static step => !step.Block.Shows(step.Output))
+            .Select(static step =>
+                $"{step.Block.Place} shows\n{step.Block.Output}\nbut the commands print\n{step.Output}"
+            );
+        Assert.True(!wrong.Any(), string.Join('\n', wrong));
+    }
+
+    /// <summary>A block of commands, and the output that the page shows below it.</summary>
+    /// <param name="Place">The file and the line.</param>
+    /// <param name="Machines">The machines that the first line names.</param>
+    /// <param name="Commands">The commands.</param>
+    /// <param name="Output">The last lines of the output, or an empty string.</param>
+    private sealed partial record Block(string Place, string[] Machines, string Commands, string Output)
+    {
+        public static Block[] Of(string page)
+        {
+            string text = File.ReadAllText(Path.Combine(Folder, $"{page}.md"));
+            var blocks = Fences()
+                .Matches(text)
+                .Select(match =>
+                {
+                    string indent = match.Groups["indent"].Value;
+                    string place = $"docs/runbooks/{page}.md:{text.AsSpan(0, match.Index).Count('\n') + 1}";
+                    string commands = match
+                        .Groups["commands"]
+                        .Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];
+                    Match machines = FirstLine().Match(commands);
+                    Assert.True(machines.Success, $"{place} does not begin with '# on' and the names of machines");
+                    return new Block(
+                        place,
+                        Between().Split(machines.Groups[1].Value),
+                        commands,
+                        match.Groups["output"].Value
+                    );
+                })
+                .ToArray();
+
+            // Otherwise a block with a misspelled language would never run.
+            Assert.Equal(text.Split("```").Length - 1, blocks.Sum(static block => block.Output.Length > 0 ? 4 : 2));
+            return blocks;
+        }
+
+        /// <summary>
+        /// Returns whether the output ends as shown, except for numbers, the width of columns, and <c>...</c>.
+        /// </summary>
+        public bool Shows(string output)
+        {
+            IEnumerable<string> words = Output
+                .Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
+                .Select(static word =>
+                    Digits().Replace(Regex.Escape(word).Replace(@"\.\.\.", ".*?", StringComparison.Ordinal), @"\d+")
+                );
+
+            // A slow command shows its progress, and erases that line with a carriage return.
+            return Regex.IsMatch(output, $@"(^|[\r\n])\s*{string.Join(@"\s+", words)}\s*$");
+        }
+
+        [GeneratedRegex(
+            @"^(?<indent> *)```sh\n(?<commands>.*?)^ *```\n(\s*```text\n(?<output>.*?)^ *```\n)?",
+            RegexOptions.Multiline | RegexOptions.Singleline
+        )]
+        private static partial Regex Fences();
+
+        [GeneratedRegex("^# on (.*)\n")]
+        private static partial Regex FirstLine();
+
+        [GeneratedRegex(", | and ")]
+        private static partial Regex Between();
+
+        [GeneratedRegex(@"\d+")]
+        private static partial Regex Digits();
+    }
+}

@@ -1,0 +1,131 @@
+using System.Reflection;
+using Diststore.Contracts;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Redis;
+using Diststore.Storage.Backups;
+using Diststore.Storage.Rows;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Serialization;
+
+namespace Diststore.Grains.Tests;
+
+/// <summary>
+/// The schema that nodes and gateways of different releases must share, one item per line: members of serialized
+/// types, calls, and the formats of hand-written codecs.
+/// </summary>
+internal static class WireSchema
+{
+    private static readonly Assembly[] Assemblies =
+    [
+        typeof(Entry).Assembly,
+        typeof(CommandEngine).Assembly,
+        typeof(INodeGrain).Assembly,
+        typeof(NodeGrain).Assembly,
+    ];
+
+    /// <summary>Returns the sorted lines of this build's schema.</summary>
+    public static IReadOnlyList<string> Current()
+    {
+        Type[] types = [.. Assemblies.SelectMany(static assembly => assembly.GetTypes())];
+        Type[] sent =
+        [
+            .. types.Where(static type =>
+                type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !IsCall(type)
+            ),
+        ];
+        Member[] members = [.. sent.SelectMany(MembersOf)];
+        IEnumerable<string> all =
+        [
+            .. sent.Select(static type => $"type {Name(type)}"),
+            .. members.Select(static member => $"member {Name(member.Of)} {member.Id}: {Name(member.Type)}"),
+            .. members
+                .SelectMany(static member => Parts(member.Type))
+                .Where(static type => type.IsEnum)
+                .SelectMany(ValuesOf),
+            .. types.Where(IsCall).SelectMany(Calls),
+            .. Formats(),
+        ];
+        return [.. all.Distinct().Order(StringComparer.Ordinal)];
+    }
+
+    private static IEnumerable<Member> MembersOf(Type type)
+    {
+        const BindingFlags Own =
+            BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
+        return type.GetProperties(Own)
+            .Select(static property => ((MemberInfo)property, property.PropertyType))
+            .Concat(type.GetFields(Own).Select(static field => ((MemberInfo)field, field.FieldType)))
+            .Where(static member => member.Item1.IsDefined(typeof(IdAttribute)))
+            .Select(member => new Member(type, member.Item1.GetCustomAttribute<IdAttribute>()!.Id, member.Item2));
+    }
+
+    // The code generator creates a type for each call, with the arguments as fields.
+    private static bool IsCall(Type type) => type.IsDefined(typeof(CompoundTypeAliasAttribute), inherit: false);
+
+    // A call can have several aliases.
+    private static IEnumerable<string> Calls(Type type)
+    {
+        IEnumerable<string> arguments = type.GetFields(BindingFlags.Instance | BindingFlags.Public)
+            .Where(static field => field.Name.StartsWith("arg", StringComparison.Ordinal))
+            .OrderBy(static field => field.Name, StringComparer.Ordinal)
+            .Select(static field => Name(field.FieldType));
+        string result = type.BaseType is { IsGenericType: true } request
+            ? Name(request.GetGenericArguments()[0])
+            : "nothing";
+        return type.GetCustomAttributes<CompoundTypeAliasAttribute>()
+            .Select(static alias =>
+                string.Join('.', alias.Components.Select(static part => part is Type of ? Name(of) : $"{part}"))
+            )
+            .Select(name => $"call {name}({string.Join(", ", arguments)}): {result}");
+    }
+
+    private static IEnumerable<string> ValuesOf(Type type) =>
+        Enum.GetValuesAsUnderlyingType(type)
+            .Cast<object>()
+            .Select(value => $"value {Name(type)} {value}: {Enum.GetName(type, value)}");
+
+    private static IEnumerable<string> Formats()
+    {
+        using ServiceProvider services = new ServiceCollection().AddSerializer().BuildServiceProvider();
+        var entry = new Entry(
+            "k",
+            [1, 2],
+            "a/b",
+            new LogPosition(3, 4),
+            new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero)
+        );
+        yield return $"format of an entry: {Convert.ToHexString(services.GetRequiredService<Serializer<Entry>>().SerializeToArray(entry))}";
+        yield return $"format of a deleted entry: {Convert.ToHexString(
+            services.GetRequiredService<Serializer<Entry>>().SerializeToArray(new Entry("k", null, null, new LogPosition(3, 4))))}";
+        Entry collection = entry with
+        {
+            Format = new ValueFormat(Type: 2, ContentType: null, Tree: "1.2.3", Length: 5),
+        };
+        byte[] bytes = services.GetRequiredService<Serializer<Entry>>().SerializeToArray(collection);
+        yield return $"format of a collection's entry: {Convert.ToHexString(bytes)}";
+        yield return $"format of datagrams: {DatagramCodec.Format}";
+        yield return $"format of stores: {MetaRows.Format}";
+        yield return $"format of backups: {BackupFile.Format}";
+    }
+
+    private static IEnumerable<Type> Parts(Type type) =>
+        type switch
+        {
+            { HasElementType: true } => Parts(type.GetElementType()!),
+            { IsGenericType: true } => type.GetGenericArguments().SelectMany(Parts),
+            _ => [type],
+        };
+
+    // The name in messages: the alias, or else the full name.
+    private static string Name(Type type) =>
+        type switch
+        {
+            { IsArray: true } => $"{Name(type.GetElementType()!)}[]",
+            { IsGenericType: true, IsGenericTypeDefinition: false } =>
+                $"{type.Namespace}.{type.Name.Split('`')[0]}<{string.Join(", ", type.GetGenericArguments().Select(Name))}>",
+            _ => type.GetCustomAttribute<AliasAttribute>(inherit: false)?.Alias ?? type.FullName!,
+        };
+
+    private sealed record Member(Type Of, uint Id, Type Type);
+}

@@ -1,0 +1,351 @@
+using System.Diagnostics;
+using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary.Evaluation;
+using Diststore.Core.Replication.Primary.Writes;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+using Diststore.Server.Http.Responses;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Redis.Tests;
+
+/// <summary>Evaluates batches of pipelines as the primary does, on a store that the test can damage.</summary>
+public sealed class BatchTests
+{
+    private readonly TestTime _time = new();
+    private readonly Dictionary<string, Entry> _entries = [];
+    private readonly CommandEngine _evaluator = new(pageBytes: 64);
+    private LogPosition _logEnd = new(1, 0);
+    private StoreUsage _usage;
+    private byte _tokens;
+    private Entry[] _batch = [];
+    private Message[] _messages = [];
+
+    private IEnumerable<string> Pages =>
+        _entries
+            .Values.Where(static entry => !entry.IsTombstone && SystemKeys.IsPage(entry.Key))
+            .Select(entry => entry.Key);
+
+    [Fact]
+    public void Many_pushers_of_one_batch_log_each_page_once()
+    {
+        Fill("list");
+
+        WaitingWrite[] pipelines = Evaluate([.. Enumerable.Range(0, 50).Select(_ => Pipeline("RPUSH list x"))]);
+
+        Assert.Equal(":250", ReplyOf(pipelines[^1]));
+        Assert.Equal(_batch.Length, _batch.DistinctBy(static entry => entry.Key).Count());
+        Assert.All(pipelines, pipeline =>
+            Assert.Equal(_entries["list"].Version, pipeline.Evaluation!.Pipelines![0].Versions[0].Version)
+        );
+    }
+
+    [Theory]
+    [InlineData("DEL list")]
+    [InlineData("SET list x")]
+    [InlineData("LTRIM list 0 0")]
+    [InlineData("EVAL redis.call('set','list','x') 0")]
+    public void The_pages_of_a_replaced_tree_reference_are_deleted(string command)
+    {
+        Fill("list");
+
+        Evaluate(Pipeline(command));
+
+        Assert.NotEmpty(Pages);
+        RunDeferredTasks();
+        Assert.Empty(Pages);
+    }
+
+    [Fact]
+    public void A_tree_that_loses_its_reference_within_its_first_batch_is_deleted()
+    {
+        Evaluate(Pipeline(PushOfMany("list")), Pipeline("DEL list"));
+
+        RunDeferredTasks();
+
+        Assert.Empty(Pages);
+    }
+
+    [Fact]
+    public void A_renamed_tree_reference_keeps_its_pages()
+    {
+        Fill("list");
+
+        Evaluate(Pipeline("RENAME list other"), Pipeline("SET list x"));
+        RunDeferredTasks();
+
+        Assert.Equal("$3 199", Ask("LINDEX other -1"));
+    }
+
+    [Fact]
+    public void A_write_of_HTTP_drops_a_tree_reference_but_cannot_forge_one()
+    {
+        Fill("list");
+        string mediaType = KnownHeaders.MediaTypeOf(_entries["list"].Format);
+
+        Evaluate(Transaction.Of(new Write("forged", [], mediaType)), Transaction.Of(new Write("list", [1])));
+        RunDeferredTasks();
+
+        Assert.Equal("+string", Ask("TYPE forged"));
+        Assert.Empty(Pages);
+    }
+
+    [Fact]
+    public void A_missing_page_is_an_error_and_DEL_still_works()
+    {
+        Fill("list");
+        _entries.Remove(Pages.Order(StringComparer.Ordinal).Last());
+
+        Assert.Equal($"-{Errors.DamagedCollection}", Ask("LRANGE list 0 -1"));
+        Assert.Equal(":1", Ask("DEL list"));
+        RunDeferredTasks();
+        Assert.Empty(Pages);
+    }
+
+    [Fact]
+    public void A_task_that_fails_is_postponed_and_the_next_one_runs()
+    {
+        string key = AddTask(TaskKind.DeleteSubtrees, "tree/1", [0x80]);
+        string next = AddTask(TaskKind.DeleteSubtrees, "tree/2", []);
+
+        WaitingWrite steps = Evaluate(
+            new CommandRequest([
+                [ResumeOf(key), ResumeOf(next)],
+            ])
+        )[0];
+
+        Assert.Equal(CommandStatus.Error, steps.Evaluation!.Pipelines![0].Results[0].Status);
+        Assert.False(_entries[key].HasExpired(_time.GetUtcNow()));
+        Assert.False(_entries[key].IsTombstone);
+        Assert.True(_entries[next].IsTombstone);
+    }
+
+    [Fact]
+    public void The_commands_that_delete_unacked_pops_delete_no_other_task()
+    {
+        string other = AddTask(TaskKind.DeleteSubtrees, "0/a", [0]);
+        string pop = AddTask(TaskKind.RequeuePop, "0/a", [0]);
+
+        Evaluate(
+            new CommandRequest([
+                [new AckPop("0/a"), new DiscardUnackedPops("", "", "")],
+            ])
+        );
+
+        Assert.False(_entries[other].IsTombstone);
+        Assert.True(_entries[pop].IsTombstone);
+    }
+
+    [Fact]
+    public void A_record_keeps_all_replies()
+    {
+        string element = new('e', 100_000);
+        Ask($"RPUSH list {element}");
+        Ask($"SET text {element}");
+        CommandRequest pipeline = Pipeline("GETSET text x", "GET text", "LPOP list");
+        PipelineResult first = Evaluate(pipeline)[0].Evaluation!.Pipelines![0];
+
+        PipelineResult replay = Evaluate(pipeline)[0].Evaluation!.Pipelines![0];
+
+        Assert.Equal(3, replay.Results.Length);
+        Assert.Equal(
+            first.Results.Select(static result => result.Reply),
+            replay.Results.Select(static result => result.Reply)
+        );
+    }
+
+    [Fact]
+    public void A_pop_is_refused_if_its_record_has_no_room()
+    {
+        Ask("RPUSH list x");
+        _usage = new StoreUsage { ShortIdempotency = new IdempotencyUsage { IsFull = true } };
+
+        Assert.Equal(WriteOutcome.Busy, Evaluate(Pipeline("LPOP list"))[0].Evaluation!.Status);
+        Assert.Empty(_batch);
+    }
+
+    [Fact]
+    public void A_repeated_script_publishes_once()
+    {
+        CommandRequest pipeline = Pipeline("EVAL redis.call('publish','channel','text') 0");
+
+        Evaluate(pipeline);
+        Assert.Single(_messages);
+
+        Evaluate(pipeline.As(Attempt.Repeat));
+        Assert.Empty(_messages);
+    }
+
+    [Fact]
+    public void A_script_is_not_run_after_an_unknown_outcome_and_its_first_attempt_is_stopped()
+    {
+        CommandRequest pipeline = Pipeline("EVAL redis.call('set','key','x') 0");
+
+        Assert.Empty(Evaluate(pipeline.AfterUnknownOutcome())[0].Evaluation!.Pipelines!);
+        Assert.Empty(Evaluate(pipeline)[0].Evaluation!.Pipelines!);
+        Assert.DoesNotContain("key", _entries.Keys);
+    }
+
+    [Fact]
+    public void The_result_names_the_undeclared_keys_that_a_script_has_changed()
+    {
+        WaitingWrite pipeline = Evaluate(Pipeline("EVAL redis.call('mset','a','x','b','x') 1 a"))[0];
+
+        Assert.Equal(["b"], pipeline.Evaluation!.Pipelines![0].Results[0].OtherKeys!);
+    }
+
+    [Fact]
+    public async Task A_thread_without_progress_hands_the_role_over_and_is_then_reported_as_stuck()
+    {
+        bool hasHandedOver = false;
+        var stuck = new TaskCompletionSource<bool>();
+        var thread = new CommandThread(
+            TimeProvider.System,
+            _ => stuck.TrySetResult(hasHandedOver),
+            stuckTime: TimeSpan.FromMilliseconds(200)
+        );
+
+        await thread.RunAsync(Spin, new CommandClock(_time), async () =>
+        {
+            await Task.Yield();
+            hasHandedOver = true;
+        });
+
+        Assert.True(stuck.Task.IsCompleted);
+        Assert.True(await stuck.Task);
+
+        void Spin()
+        {
+            long began = Stopwatch.GetTimestamp();
+            while (!stuck.Task.IsCompleted && Stopwatch.GetElapsedTime(began) < Eventually.Timeout) { }
+        }
+    }
+
+    [Fact]
+    public void The_time_in_which_the_thread_does_not_run_does_not_count()
+    {
+        TimeSpan processorTime = TimeSpan.Zero;
+        var clock = new CommandClock(_time) { ProcessorTime = () => processorTime };
+        clock.Restart();
+
+        for (int i = 0; i < 11; i++)
+        {
+            _time.Advance(TimeSpan.FromMilliseconds(300));
+            processorTime += TimeSpan.FromMilliseconds(1);
+            clock.Read();
+        }
+
+        Assert.Equal(TimeSpan.FromMilliseconds(10), clock.Read());
+    }
+
+    private static string PushOfMany(string key) => $"RPUSH {key} {string.Join(' ', Enumerable.Range(0, 200))}";
+
+    private static string ReplyOf(WaitingWrite pipeline) => pipeline.Evaluation!.Pipelines![0].Results[0].Text();
+
+    private static ResumeTask ResumeOf(string key) => new(SystemKeys.TaskKindOf(key), SystemKeys.TaskIdOf(key));
+
+    private string AddTask(TaskKind kind, string id, byte[] state)
+    {
+        string key = SystemKeys.OfTask(kind, id);
+        _entries[key] = new Entry(key, state, Format: default, new LogPosition(1, 1), _time.GetUtcNow());
+        return key;
+    }
+
+    private void Fill(string key) => Assert.Equal(":200", Ask(PushOfMany(key)));
+
+    private string Ask(string command) => ReplyOf(Evaluate(Pipeline(command))[0]);
+
+    private CommandRequest Pipeline(params string[] commands)
+    {
+        _tokens++;
+        byte[] hash = [_tokens, .. new byte[31]];
+        var position = new CommittedPosition(Guid.Empty, Sequence: 0);
+        var token = new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, TimeSpan.Zero, position);
+        return new CommandRequest(
+            [
+                [.. commands.Select(TestCommands.Parse)],
+            ],
+            token
+        );
+    }
+
+    private void RunDeferredTasks()
+    {
+        while (
+            _entries.Values.FirstOrDefault(static entry =>
+                !entry.IsTombstone && SystemKeys.TaskKindOf(entry.Key) != TaskKind.None
+            )
+                is { } task
+        )
+        {
+            WaitingWrite step = Evaluate(
+                new CommandRequest([
+                    [ResumeOf(task.Key)],
+                ])
+            )[0];
+            Assert.Equal(CommandStatus.Ok, step.Evaluation!.Pipelines![0].Results[0].Status);
+        }
+    }
+
+    // The evaluator uses only the engine, the clock and the log.
+    private NodeContext NewContext() =>
+        new()
+        {
+            Settings = new NodeSettings { Name = "test" },
+            Services = new NodeServices { Commands = _evaluator },
+            Time = _time,
+            Log = NullLogger.Instance,
+            Store = null!,
+            Transport = null!,
+            Scheduler = null!,
+            Random = null!,
+            Events = null!,
+            Instruments = null!,
+            Self = null!,
+            Fail = null!,
+        };
+
+    private WaitingWrite[] Evaluate(params WriteRequest[] requests)
+    {
+        WaitingWrite[] writes = Array.ConvertAll(requests, static request => new WaitingWrite(request));
+        Dictionary<string, KeyState> states = writes
+            .SelectMany(static write => write.Keys)
+            .Distinct()
+            .ToDictionary(
+                key => key,
+                key => _entries.TryGetValue(key, out Entry? entry) ? KeyState.Of(entry) : default
+            );
+
+        var keys = new KeySpace(states, _time.GetUtcNow(), _time, new Random(1))
+        {
+            Store = new MemoryStore(Guid.Empty, _time, StoreState.Empty, _entries.Values).OpenSnapshot(),
+            FirstPosition = new LogPosition(1, _logEnd.Sequence + 1),
+        };
+        var builder = new BatchBuilder(keys, _logEnd, _usage);
+        foreach (WaitingWrite write in writes.Where(static write => write.Request is Transaction))
+        {
+            write.Evaluation = builder.Evaluate(write);
+        }
+
+        List<WaitingWrite> pipelines = [.. writes.Where(static write => write.Evaluation is null)];
+        builder.Evaluate(pipelines, new PipelineEvaluator(keys, NewContext(), hasTimeLimit: true));
+        _batch = [.. builder.ToBatch()?.Entries ?? []];
+        _messages = [.. keys.Messages];
+        foreach (Entry entry in _batch)
+        {
+            _entries[entry.Key] = entry;
+            _logEnd = entry.Version;
+        }
+
+        return writes;
+    }
+}

@@ -1,0 +1,216 @@
+using System.Net;
+using System.Net.Sockets;
+using Diststore.Server.Access;
+using Diststore.Server.Limits;
+using Diststore.Server.Tests.Http;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
+
+namespace Diststore.Server.Tests.Access;
+
+/// <summary>The lines of the audit log.</summary>
+public sealed class AuditTests : IDisposable
+{
+    // Event ids of the log.
+    private const int Served = 1030;
+    private const int Refused = 1031;
+    private const int Suppressed = 1032;
+
+    private const string Json = "Content-Type: application/json\r\n";
+
+    private readonly TestTime _time = new();
+    private readonly TokenFileFolder _folder = new(
+        TokenFileFolder.Line("ann", "admin", "token-one"),
+        TokenFileFolder.Line("bob", "write", "token-two") + " b/"
+    );
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task Administrative_requests_have_a_line()
+    {
+        await using TestServer server = await StartAsync();
+        await SendAsync(server, "POST", "/v1/cluster/force-election?node=n1&accept-data-loss=yes", "token-one");
+        await SendAsync(server, "POST", "/v1/cluster/backup", "token-one");
+        await SendAsync(server, "PUT", "/v1/kv/k", "token-one", "v");
+        Assert.Equal(
+            [
+                "token=ann address=127.0.0.1 method=POST route=/v1/cluster/backup key=- outcome=200",
+                "token=ann address=127.0.0.1 method=POST route=/v1/cluster/force-election?node=n1&accept-data-loss=yes key=- outcome=200",
+            ],
+            await LinesAsync(server, Served, 2)
+        );
+    }
+
+    [Fact]
+    public async Task Each_written_key_has_a_line_without_its_value()
+    {
+        await using TestServer server = await StartAsync(auditsWrites: true);
+        await SendAsync(
+            server,
+            "PUT",
+            "/v1/kv/b/%0D%0A2026-01-01%20info:%20Diststore.Audit%5B1020%5D%E2%80%A8",
+            "token-two",
+            "the-value"
+        );
+        await SendAsync(
+            server,
+            "POST",
+            "/",
+            "token-two",
+            "key=b/form&value=the-value",
+            "Content-Type: application/x-www-form-urlencoded\r\n"
+        );
+        await SendAsync(
+            server,
+            "POST",
+            "/v1/transaction",
+            "token-two",
+            """{"conditions":[{"key":"b/form","exists":true}],"operations":[{"put":"b/1","value":"dGhlLXZhbHVl"},{"delete":"b/*"}]}""",
+            Json
+        );
+        await SendAsync(server, "DELETE", "/v1/kv?prefix=b/", "token-two");
+        await SendAsync(server, "PUT", "/v1/kv/b/1?ttl=no", "token-two", "the-value");
+        await SendAsync(server, "GET", "/v1/kv/b/1", "token-two");
+        await SendAsync(server, "DELETE", "/local/b/1", "token-two");
+        string[] lines = await LinesAsync(server, Served, 7);
+        Assert.Equal(
+            [
+                "DELETE route=/local/{key} key=b/1 outcome=404/no-such-key",
+                "DELETE route=/v1/kv key=b/* outcome=200",
+                "POST route=/ key=b/form outcome=200",
+                "POST route=/v1/transaction key=b/%2A outcome=200",
+                "POST route=/v1/transaction key=b/1 outcome=200",
+                "PUT route=/v1/kv/{key} key=b/%0D%0A2026-01-01%20info%3A%20Diststore.Audit%5B1020%5D%E2%80%A8 outcome=201",
+                "PUT route=/v1/kv/{key} key=b/1 outcome=400/bad-request",
+            ],
+            lines.Select(static line => line["token=bob address=127.0.0.1 method=".Length..])
+        );
+    }
+
+    [Fact]
+    public async Task A_write_whose_client_disconnects_has_a_line()
+    {
+        await using TestServer server = await StartAsync(auditsWrites: true);
+        using (var client = new TcpClient())
+        {
+            await client.ConnectAsync(IPAddress.Loopback, server.Port);
+            await client
+                .GetStream()
+                .WriteAsync(
+                    "PUT /v1/kv/b/1 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer token-two\r\nContent-Length: 9\r\n\r\nthe"u8.ToArray()
+                );
+        }
+
+        Assert.Equal(
+            "token=bob address=127.0.0.1 method=PUT route=/v1/kv/{key} key=b/1 outcome=499",
+            Assert.Single(await LinesAsync(server, Served, 1))
+        );
+    }
+
+    [Fact]
+    public async Task Refused_requests_have_one_line_a_second()
+    {
+        await using TestServer server = await StartAsync(auditsWrites: true);
+        await SendAsync(server, "PUT", "/v1/kv/a", "token-bad", "the-value");
+
+        // A refusal is logged after its response was sent.
+        await LinesAsync(server, Refused, 1);
+        for (int i = 0; i < 10; i++)
+        {
+            await SendAsync(server, "GET", "/v1/kv/a", "token-bad");
+        }
+
+        // The line of a later second can be one of the requests above, because it is written after the response.
+        const string Foreign =
+            "token=bob address=127.0.0.1 method=POST route=/v1/read key=a/secret outcome=403/forbidden suppressed=";
+        string[] lines = [];
+        for (int seconds = 1; !lines.Any(static line => line.StartsWith(Foreign, StringComparison.Ordinal)); seconds++)
+        {
+            Assert.True(seconds < 100, string.Join('\n', lines));
+            _time.AdvanceSeconds(1);
+            await SendAsync(server, "POST", "/v1/read", "token-two", """{"keys":["b/1","a/secret"]}""", Json);
+            lines = await LinesAsync(server, Refused, 2);
+            Assert.InRange(lines.Length, 2, 1 + seconds);
+        }
+
+        Assert.Contains(
+            "token=- address=127.0.0.1 method=PUT route=/v1/kv/{key} key=a outcome=401/unauthorized suppressed=0",
+            lines
+        );
+        Assert.Empty(server.Log.AllOf(Served));
+    }
+
+    [Fact]
+    public async Task The_last_refusals_are_counted_though_no_other_follows()
+    {
+        await using TestServer server = await StartAsync(auditsWrites: true);
+        for (int i = 0; i < 4; i++)
+        {
+            await SendAsync(server, "GET", "/v1/kv/a", "token-bad");
+        }
+
+        // A refusal is counted after its response was sent, so one of them can be in a later second.
+        int Counted(int eventId) =>
+            server.Log.AllOf(eventId).Sum(static line => int.Parse(line.Split("suppressed=")[1], null));
+        await Eventually.TrueAsync(
+            () =>
+            {
+                _time.AdvanceSeconds(1);
+                return server.Log.AllOf(Refused).Length + Counted(Refused) + Counted(Suppressed) >= 4;
+            },
+            () => string.Join('\n', server.Log.AllOf(Suppressed))
+        );
+        Assert.All(server.Log.AllOf(Suppressed), static line =>
+            Assert.StartsWith("address=127.0.0.1 ", line, StringComparison.Ordinal)
+        );
+    }
+
+    [Fact]
+    public void Many_addresses_share_a_line()
+    {
+        var limit = new LogThrottle(_time, TimeSpan.FromSeconds(1));
+        int admitted = Enumerable
+            .Range(0, 3 * LogThrottle.MaxAddresses)
+            .Count(i => limit.ShouldLog(new IPAddress(i + 1), out _));
+        Assert.Equal(LogThrottle.MaxAddresses + 1, admitted);
+        Assert.False(limit.ShouldLog(new IPAddress(1), out _));
+        _time.AdvanceSeconds(1);
+        Assert.True(limit.ShouldLog(new IPAddress(1), out int suppressed));
+        Assert.Equal(1, suppressed);
+        Assert.True(limit.ShouldLog(IPAddress.Loopback, out _));
+    }
+
+    private static Task<Answer> SendAsync(
+        TestServer server,
+        string method,
+        string target,
+        string token,
+        string body = "",
+        string headers = ""
+    ) => server.SendAsync(method, target, $"Authorization: Bearer {token}\r\n{headers}", body);
+
+    // A line is written after the response was sent.
+    private static async Task<string[]> LinesAsync(TestServer server, int eventId, int count)
+    {
+        await Eventually.TrueAsync(
+            () => server.Log.AllOf(eventId).Length >= count,
+            () => string.Join('\n', server.Log.AllOf(eventId))
+        );
+
+        // The lines of different connections can change places.
+        string[] lines = [.. server.Log.AllOf(eventId).Order(StringComparer.Ordinal)];
+        Assert.All(lines, static line => Assert.DoesNotContain("the-value", line, StringComparison.Ordinal));
+        Assert.All(lines, static line => Assert.DoesNotContain("token-", line, StringComparison.Ordinal));
+        return lines;
+    }
+
+    private Task<TestServer> StartAsync(bool auditsWrites = false)
+    {
+        TokensFile file = TokensFile.Open(_folder.File);
+        return TestServer.StartAsync(
+            options => (options.TokensFile, options.AuditsWrites) = (file, auditsWrites),
+            _time
+        );
+    }
+}

@@ -1,0 +1,113 @@
+using System.Net;
+using Diststore.Core.Model;
+using Diststore.Silo.Membership;
+using Diststore.Silo.Voters;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Silo.Tests;
+
+/// <summary>Which rows of the membership table mean that a node is down.</summary>
+public sealed class RosterTests
+{
+    private static readonly SiloAddress Other = SiloAddress.New(IPAddress.Loopback, 2, 1);
+
+    private readonly Roster _roster = new(static () => "db-3:12111");
+    private readonly MetadataMembershipTable _table;
+    private int _generation;
+
+    public RosterTests() =>
+        _table = new(
+            new StandaloneVoter(NullLoggerFactory.Instance).Metadata,
+            static () => Guid.Empty,
+            CancellationToken.None,
+            _roster
+        );
+
+    [Theory]
+    [InlineData("killed", true)]
+    [InlineData("failed", true)]
+    [InlineData("left", false)]
+    [InlineData("killed long ago", false)]
+    [InlineData("killed,runs", false)]
+    [InlineData("killed,left", false)]
+    [InlineData("killed,joins", true)]
+    [InlineData("left,killed", true)]
+    public async Task The_last_incarnation_of_a_node_decides(string runs, bool isDown)
+    {
+        foreach (string run in runs.Split(','))
+        {
+            await RunAsync(run);
+        }
+
+        await _table.ReadAll();
+        Assert.Equal(isDown ? ["c"] : [], _roster.Down.Select(static node => node.Name));
+
+        await _table.CleanupDefunctSiloEntries(DateTimeOffset.MaxValue);
+        Assert.Equal(isDown, await _table.ForgetAsync("c"));
+        await _table.ReadAll();
+        Assert.Empty(_roster.Down);
+    }
+
+    [Fact]
+    public async Task A_voter_has_the_name_of_its_node()
+    {
+        await RunAsync("killed");
+        await _table.ReadAll();
+
+        VoterReport report = _roster.WithNames(
+            new VoterReport(1, [new VoterStatus("db-3:12111", false), new VoterStatus("db-4:12111", true)])
+        );
+
+        Assert.Equal(["c", "db-4:12111"], report.Voters.Select(static voter => $"{voter}"));
+    }
+
+    [Fact]
+    public async Task Only_the_latest_down_nodes_stay_in_the_table()
+    {
+        for (int number = 0; number <= MembershipDocument.MaxDownNodes; number++)
+        {
+            await RunAsync("killed", $"n{number}");
+        }
+
+        await _table.CleanupDefunctSiloEntries(DateTimeOffset.MaxValue);
+
+        Assert.Equal(MembershipDocument.MaxDownNodes, (await _table.ReadAll()).Members.Count);
+        Assert.Equal("n1", _roster.Down[0].Name);
+    }
+
+    // Each run has an earlier clock than the one before.
+    private async Task RunAsync(string end, string name = "c")
+    {
+        var silo = SiloAddress.New(IPAddress.Loopback, 1, ++_generation);
+        var entry = new MembershipEntry
+        {
+            SiloAddress = silo,
+            SiloName = name,
+            HostName = "",
+            StartTime = DateTime.UtcNow.AddYears(-_generation),
+        };
+        entry.Status = end == "joins" ? SiloStatus.Joining : SiloStatus.Active;
+        Assert.True(await _table.InsertRow(entry, (await _table.ReadAll()).Version.Next()));
+        SiloStatus[] statuses = end switch
+        {
+            "joins" or "runs" => [],
+            "left" => [SiloStatus.ShuttingDown, SiloStatus.Dead],
+            "failed" => [SiloStatus.Stopping, SiloStatus.Dead],
+            _ => [SiloStatus.Dead],
+        };
+        foreach (SiloStatus status in statuses)
+        {
+            MembershipTableData rows = await _table.ReadAll();
+            (entry, string tag) = rows.TryGet(silo)!;
+            entry.Status = status;
+            entry.SuspectTimes =
+            [
+                Tuple.Create(
+                    statuses.Length == 1 ? Other : silo,
+                    DateTime.UtcNow.AddHours(end == "killed long ago" ? -25 : 0)
+                ),
+            ];
+            Assert.True(await _table.UpdateRow(entry, tag, rows.Version.Next()));
+        }
+    }
+}

@@ -1,0 +1,32 @@
+namespace Diststore.Simulation.Harness;
+
+/// <summary>Selects the kind of a simulated cluster, and the special faults of <see cref="SimCluster.Run"/>.</summary>
+internal sealed record SimOptions
+{
+    /// <summary>The number of nodes.</summary>
+    public int Nodes { get; init; } = 4;
+
+    /// <summary>True if voters keep the registry's view; false if a server does.</summary>
+    public bool UsesVoters { get; init; }
+
+    /// <summary>The number of registries that run at once: one or two.</summary>
+    public int Registries { get; init; } = 2;
+
+    /// <summary>The names of the nodes that may not become masters.</summary>
+    public IReadOnlyCollection<string> Ineligible { get; init; } = [];
+
+    /// <summary>True to restore a backup once.</summary>
+    public bool Restores { get; init; }
+
+    /// <summary>True to roll back the disk of a master once.</summary>
+    public bool RollsBackDisk { get; init; }
+
+    /// <summary>True if commands get a second attempt with higher limits.</summary>
+    public bool HasLargeCommands { get; init; }
+
+    /// <summary>The maximum deviation of the rate of a node's clock from virtual time.</summary>
+    public double MaxDrift { get; init; } = SimClock.MaxDrift;
+
+    /// <summary>Receives each line of the nodes' logs.</summary>
+    public Action<string>? OnLogged { get; init; }
+}

@@ -1,0 +1,177 @@
+using Diststore.Core.Paxos;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Simulation.Harness;
+
+/// <summary>A machine that can be a voter of the register. Processes come and go; the disk remains.</summary>
+internal sealed class SimVoter(
+    Pump pump,
+    string name,
+    int number,
+    SimNetwork network,
+    string[] listed,
+    ILoggerFactory logs
+) : SimHost(pump, name, number), IVoterTransport, IVoterStorage
+{
+    /// <summary>The time for the restore of a disk. It is longer than any message takes.</summary>
+    public static readonly TimeSpan RestoreTime = TimeSpan.FromSeconds(2);
+
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+
+    private SimClock _clock = null!; // set when it starts
+    private Guid? _restored; // the voter whose older state was restored last
+
+    /// <summary>The content of the disk, or null for an empty one.</summary>
+    public VoterState? Disk { get; private set; }
+
+    public Voter? Voter => Service as Voter;
+
+    /// <summary>The counts of other voters that this machine has confirmed to know since it had its disk.</summary>
+    public Dictionary<Guid, long> ConfirmedCounts { get; } = [];
+
+    /// <summary>Whether the disk went back and has not become another voter yet.</summary>
+    public bool IsBack => _restored is not null && _restored == Disk?.Id;
+
+    public void Start()
+    {
+        Scheduler = new SimScheduler(Pump, Name, Number);
+        _clock = SimClock.Drifting(Pump, Scheduler);
+        var voter = new Voter(
+            new VoterContext(
+                Name,
+                listed,
+                this,
+                this,
+                _clock,
+                new Random(Pump.Random.Next()),
+                logs.CreateLogger<Voter>()
+            ),
+            Disk
+        );
+        Service = voter;
+        Scheduler.Post(() => RunAsync(voter));
+    }
+
+    public void Kill()
+    {
+        Scheduler.Kill();
+        Service = null;
+    }
+
+    /// <summary>Loses the disk. The next process is another voter.</summary>
+    public void LoseDisk()
+    {
+        Kill();
+        Disk = null;
+        ConfirmedCounts.Clear();
+    }
+
+    /// <summary>Returns to an earlier state of the disk, as a restored virtual machine does.</summary>
+    public void RollBack(VoterState copy)
+    {
+        LoseDisk();
+        (Disk, _restored) = (copy, copy.Id);
+    }
+
+    /// <summary>
+    /// Returns whether this machine must find out that another voter has returned to a copy of its state.
+    /// </summary>
+    public bool Knows(VoterState copy) =>
+        ConfirmedCounts.GetValueOrDefault(copy.Id) > copy.Syncs
+        || Disk?.Counts?.GetValueOrDefault(copy.Id) > copy.Syncs;
+
+    /// <summary>Called after each write to the disk.</summary>
+    public Action Saved { get; init; } = static () => { };
+
+    /// <inheritdoc/>
+    public IVoter At(string address) => new VoterTransport(network, this).At(address);
+
+    /// <inheritdoc/>
+    public async Task SaveAsync(VoterState state)
+    {
+        // A crash during the write can leave either state.
+        bool isEarly = Pump.Random.Next(2) == 0;
+        if (isEarly)
+        {
+            Disk = state;
+            Saved();
+        }
+
+        double milliseconds = Pump.Random.NextDouble() * (Pump.Random.Next(20) == 0 ? 60 : 3);
+        await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _clock);
+        Disk = state;
+        Saved();
+    }
+
+    private async Task RunAsync(Voter voter)
+    {
+        while (true)
+        {
+            try
+            {
+                if (await voter.JoinAsync())
+                {
+                    return;
+                }
+            }
+            catch (MetadataUnavailableException)
+            {
+                // The next attempt may find a majority.
+            }
+
+            await Task.Delay(Pause, _clock);
+        }
+    }
+}
+
+/// <summary>Calls voters through the simulated network.</summary>
+internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterTransport
+{
+    /// <inheritdoc/>
+    public IVoter At(string address) => new Proxy(network, self, address);
+
+    private sealed class Proxy(SimNetwork network, SimHost self, string address) : IVoter
+    {
+        public Task<VoterInfo> DescribeAsync(Guid askingVoterId) => CallAsync(v => v.DescribeAsync(askingVoterId));
+
+        public Task<VoterInfo> ProbeAsync(Guid voter) => CallAsync(v => v.ProbeAsync(voter));
+
+        public Task<VoterReply> ReadAcceptedAsync(Guid voter) => CallAsync(v => v.ReadAcceptedAsync(voter));
+
+        public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) =>
+            CallAsync(v => v.PrepareAsync(voter, ballot));
+
+        public Task<VoterReply> AcceptAsync(
+            Guid voter,
+            Ballot ballot,
+            MetadataValue value,
+            IReadOnlyDictionary<Guid, long> counts
+        ) => CallAsync(v => v.AcceptAsync(voter, ballot, value, counts));
+
+        public Task<VoterReply> SaveWriteCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
+            CallAsync(async v =>
+            {
+                VoterReply reply = await v.SaveWriteCountsAsync(voter, counts);
+                if (reply.IsGranted && network.HostAt(address) is SimVoter { ConfirmedCounts: var confirmed })
+                {
+                    foreach ((Guid other, long syncs) in counts)
+                    {
+                        confirmed[other] = Math.Max(syncs, confirmed.GetValueOrDefault(other));
+                    }
+                }
+
+                return reply;
+            });
+
+        public Task<MetadataValue> GetAsync() => CallAsync(v => v.GetAsync());
+
+        public Task<ProposalReply> ChangeAsync(MetadataChange change) => CallAsync(v => v.ChangeAsync(change));
+
+        public Task<IAmAliveTable> ReportAliveAsync(IAmAlive? own) => CallAsync(v => v.ReportAliveAsync(own));
+
+        public Task<VoterInfo> StartNewClusterAsync(long generation) =>
+            CallAsync(v => v.StartNewClusterAsync(generation));
+
+        private Task<T> CallAsync<T>(Func<IVoter, Task<T>> call) => network.CallAsync(self, address, call);
+    }
+}

@@ -1,0 +1,230 @@
+using Diststore.Core.Gateways;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
+using Diststore.Simulation.Harness;
+
+namespace Diststore.Simulation.Scenarios;
+
+/// <summary>How a gateway chooses its nodes, and goes on if they fail. All times are virtual.</summary>
+public sealed class GatewayTests
+{
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(5);
+
+    private SimCluster _cluster = null!;
+    private int _keys;
+
+    public static TheoryData<int> Seeds => [.. Enumerable.Range(0, 8)];
+
+    private SimGateway Gateway => _cluster.Gateway;
+
+    private SimNode Primary => _cluster.Masters[0];
+
+    private string[] Linked =>
+        [.. Gateway.Pool.Links.Where(static link => link.List is not null).Select(static link => link.Name)];
+
+    [Fact]
+    public void It_uses_the_masters_and_four_other_nodes_and_keeps_them()
+    {
+        Start(nodes: 20);
+        int connections = Gateway.Connections;
+        _cluster.RunFor(20 * Second);
+
+        Assert.Equal(connections, Gateway.Connections);
+        Assert.Equal(KnownMembers.MaxChosen, Gateway.Pool.Links.Count);
+        Assert.All(_cluster.Masters, master => Assert.Contains(master.Name, Linked));
+        Assert.All(Linked, _ => Assert.Equal(Primary.Name, Await(CreateAsync()).Node));
+        var asked = Linked.Select(_ => Await(Gateway.GetAsync("key-1", new ReadOptions(NoStore: true))).Node);
+        Assert.Equal(Linked.Order(), asked.Order());
+    }
+
+    [Theory, MemberData(nameof(Seeds))]
+    public void A_write_with_a_key_is_done_once_if_the_primary_is_killed_or_frozen(int seed)
+    {
+        Start(seed);
+        Task<WriteResult> write = CreateAsync();
+        _cluster.RunFor(TimeSpan.FromMilliseconds(seed));
+        if (seed % 2 == 0)
+        {
+            _cluster.Kill(Primary, TimeSpan.FromHours(1));
+        }
+        else
+        {
+            Primary.Scheduler.Pause();
+        }
+
+        Assert.Equal(WriteOutcome.Created, Await(write).Outcome);
+    }
+
+    [Theory, MemberData(nameof(Seeds))]
+    public void Without_replies_of_the_primary_it_writes_through_another_node_within_a_second(int seed)
+    {
+        Start(seed);
+        _cluster.Network.Cut(Primary.Name, Gateway.Name);
+        Task<WriteResult> withoutKey = CreateAsync(hasKey: false);
+
+        WriteResult result = Await(CreateAsync(), within: Second);
+
+        Assert.True(result is { Outcome: WriteOutcome.Created, IsReplay: true }, $"{result}");
+        Assert.Equal(WriteOutcome.Created, Await(CreateAsync(hasKey: false), Second / 4).Outcome);
+        Assert.Equal(WriteOutcome.Unknown, Await(withoutKey).Outcome);
+        _cluster.RunFor(10 * Second);
+        _cluster.Network.HealLinks();
+        _cluster.RunFor(4 * Second);
+        Assert.Equal(Primary.Name, Await(CreateAsync()).Node);
+    }
+
+    [Fact]
+    public void A_write_without_a_key_ends_soon_after_its_frozen_primary_was_replaced()
+    {
+        Start();
+        SimNode frozen = Primary;
+        frozen.Scheduler.Pause();
+        Task<WriteResult> write = CreateAsync(hasKey: false);
+        RunUntil(() => Primary != frozen, 4 * Second);
+
+        Assert.False(write.IsCompleted);
+        Assert.Equal(WriteOutcome.Unknown, Await(write, Second / 2).Outcome);
+    }
+
+    [Fact]
+    public void The_link_to_a_node_closes_when_the_node_is_declared_dead()
+    {
+        Start();
+        SimNode cache = _cluster.Nodes.Except(_cluster.Masters).First();
+        cache.Scheduler.Pause();
+        NodeLink<SimNodeConnection> link = Gateway.Pool.Links.Single(link => link.Name == cache.Name);
+        Gateway.Scheduler.Post(async () => await link.CallAsync(node => node.PollAsync(0), GatewayTimeouts.Call));
+
+        _cluster.Network.Membership.Remove(cache.Name);
+
+        RunUntil(() => link.Closed.IsCancellationRequested, Second);
+    }
+
+    [Fact]
+    public void Planned_handovers_give_no_unknown_outcome()
+    {
+        Start();
+        List<Task<WriteResult>> writes = [];
+        for (int handover = 0; handover < 10; handover++)
+        {
+            SimNode former = Primary;
+            former.Scheduler.Post(() => former.Node!.Api.Named.StepDownAsync());
+            for (int i = 0; i < 200; i++)
+            {
+                writes.Add(CreateAsync(hasKey: false));
+                _cluster.RunFor(Step);
+            }
+
+            Assert.NotSame(former, Primary);
+        }
+
+        Assert.All(writes, write => Assert.Equal(WriteOutcome.Created, Await(write).Outcome));
+    }
+
+    [Fact]
+    public void One_reachable_address_among_many_is_enough_even_behind_NAT()
+    {
+        Start();
+        SimNode cache = _cluster.Nodes.Except(_cluster.Masters).First();
+        Gateway.Join = [.. Enumerable.Range(0, 20).Select(static number => $"outside-{number}")];
+        Gateway.FindNode = endpoint => endpoint == "outside-13" ? cache : null;
+        Gateway.Restart();
+        RunUntil(() => Gateway.Pool.NotReadyReason is null, 25 * Second);
+        int connections = Gateway.Connections;
+
+        _cluster.RunFor(30 * Second);
+
+        Assert.Equal(WriteOutcome.Created, Await(CreateAsync()).Outcome);
+        Assert.Equal(connections, Gateway.Connections);
+    }
+
+    [Fact]
+    public void It_is_not_ready_without_nodes_and_finds_them_at_new_addresses()
+    {
+        Start();
+        foreach (SimNode node in _cluster.Nodes)
+        {
+            node.Endpoint += "-moved";
+            _cluster.Kill(node, 10 * Second);
+        }
+
+        _cluster.RunFor(4 * Second);
+        Assert.Equal("no node of the cluster answers", Gateway.Pool.NotReadyReason);
+        Assert.True(Gateway.Pool.Availability.HasLostPrimary);
+        _cluster.RunFor(4 * Second);
+        Assert.Equal(WriteOutcome.Unavailable, Await(CreateAsync(hasKey: false)).Outcome);
+
+        Gateway.Join = [_cluster.Nodes[0].Endpoint];
+        _cluster.RunFor(10 * Second);
+        Assert.Equal(_cluster.Nodes.Count, Linked.Length);
+        Assert.Equal(WriteOutcome.Created, Await(CreateAsync()).Outcome);
+    }
+
+    [Fact]
+    public void A_long_write_is_not_sent_again_because_its_link_is_silent()
+    {
+        Start();
+        _cluster.Network.Cut(Gateway.Name, Primary.Name);
+        Task<WriteResult> write = Gateway.WriteAsync(new Write("long", new byte[Write.LargeWriteBytes]), hasKey: true);
+
+        _cluster.RunFor(3 * Second);
+
+        Assert.False(write.IsCompleted);
+    }
+
+    [Fact]
+    public void After_the_loss_of_all_connections_it_connects_again_at_once()
+    {
+        Start();
+        Gateway.Scheduler.Post(() => Gateway.Pool.Links.ToList().ForEach(static link => link.Close()));
+        RunUntil(() => Gateway.Pool.NotReadyReason is not null, Second);
+        RunUntil(() => Gateway.Pool.NotReadyReason is null, Second / 4);
+    }
+
+    [Fact]
+    public void A_pause_of_the_gateway_closes_no_link()
+    {
+        Start();
+        int connections = Gateway.Connections;
+        Gateway.Scheduler.Pause();
+        _cluster.RunFor(20 * Second);
+        Gateway.Scheduler.Resume();
+
+        Assert.Equal(WriteOutcome.Created, Await(CreateAsync(hasKey: false)).Outcome);
+        _cluster.RunFor(5 * Second);
+        Assert.Equal(connections, Gateway.Connections);
+    }
+
+    private void Start(int seed = 1, int nodes = 4)
+    {
+        _cluster = new SimCluster(seed, new SimOptions { Nodes = nodes });
+        _cluster.RunFor(Second);
+        _cluster.Call(_cluster.Nodes[^1], node => node.WriteAsync(new Write($"key-{++_keys}", [1])));
+        Gateway.Start();
+        _cluster.RunFor(10 * Second);
+        _cluster.RequireTwoMasters();
+        Assert.Equal(WriteOutcome.Created, Await(CreateAsync()).Outcome);
+    }
+
+    // Each write has a new key. So a write that is done twice has the outcome Replaced.
+    private Task<WriteResult> CreateAsync(bool hasKey = true) =>
+        Gateway.WriteAsync(new Write($"key-{++_keys}", [1]), hasKey);
+
+    private T Await<T>(Task<T> task, TimeSpan? within = null)
+    {
+        RunUntil(() => task.IsCompleted, within ?? (10 * Second));
+        return task.GetAwaiter().GetResult();
+    }
+
+    private void RunUntil(Func<bool> condition, TimeSpan within)
+    {
+        TimeSpan deadline = _cluster.Elapsed + within;
+        while (!condition())
+        {
+            Assert.True(_cluster.Elapsed < deadline, $"it took more than {within}");
+            _cluster.RunFor(Step);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Simulation.Harness;
+
+namespace Diststore.Simulation.Scenarios;
+
+/// <summary>The datagrams with which the primary announces changed keys.</summary>
+public sealed class InvalidationSenderTests
+{
+    private readonly SimCluster _cluster = new(seed: 7, new SimOptions { Nodes = 3 });
+    private readonly List<(TimeSpan SentAt, string[] Keys)> _datagrams = [];
+    private readonly SimNode _primary;
+
+    public InvalidationSenderTests()
+    {
+        _cluster.Call(_cluster.Nodes[0], static node => node.WriteAsync(new Write("first", [1])));
+        _cluster.RunFor(TimeSpan.FromSeconds(10));
+        _primary = _cluster.GetNode(_cluster.RequireTwoMasters().Primary.Name);
+        SimNode cacheNode = _cluster.Nodes.Except(_cluster.Masters).Single();
+        _cluster.Network.Sent += (receiver, bytes) =>
+        {
+            Assert.True(DatagramCodec.TryRead(bytes, [], out Datagram datagram));
+            if (receiver == cacheNode.Name && datagram.Type == DatagramType.Invalidation)
+            {
+                _datagrams.Add((_cluster.Elapsed, [.. datagram.Changes.Select(static change => change.Key)]));
+            }
+        };
+    }
+
+    [Fact]
+    public void A_lone_write_is_announced_at_once_and_without_system_keys()
+    {
+        var token = new IdempotencyToken(
+            SystemKeys.IdempotencyRecord(new byte[32]),
+            new byte[32],
+            Position: Write(Transaction.Of(new Write("earlier", [1]))).Committed
+        );
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+        _datagrams.Clear();
+
+        Write(Transaction.Of(new Write("key", [1])) with { IdempotencyToken = token });
+
+        Assert.Equal(["key"], Assert.Single(_datagrams).Keys);
+    }
+
+    [Fact]
+    public void Many_changes_are_announced_with_pauses_and_only_up_to_the_limit()
+    {
+        string[] keys = [.. Enumerable.Range(0, 2 * InvalidationSender.MaxUnsentChanges).Select(i => $"key-{i}")];
+
+        Write(new Transaction([.. keys.Select(static key => new Write(key, [1]))], []));
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+
+        Assert.Equal(keys[..InvalidationSender.MaxUnsentChanges], _datagrams.SelectMany(static sent => sent.Keys));
+        TimeSpan[] pauses = [.. _datagrams.Zip(_datagrams[1..], static (first, next) => next.SentAt - first.SentAt)];
+        Assert.InRange(pauses.Min() / InvalidationSender.Pause, 0.8, 2); // the node's clock has its own rate
+    }
+
+    [Fact]
+    public void Writes_during_a_pause_are_announced_after_it()
+    {
+        string[] keys = [.. Enumerable.Range(0, 50).Select(static i => $"key-{i}")];
+
+        Array.ForEach(keys, key => Write(Transaction.Of(new Write(key, [1]))));
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+
+        Assert.Equal(keys, _datagrams.SelectMany(static sent => sent.Keys));
+    }
+
+    private WriteResult Write(Transaction transaction)
+    {
+        WriteResult result = _cluster.Call(_primary, node => node.WriteAsync(transaction));
+        Assert.True(result.IsAcknowledged, result.Detail);
+        return result;
+    }
+}

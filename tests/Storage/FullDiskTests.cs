@@ -1,0 +1,51 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Storage.Tests;
+
+/// <summary>
+/// Fills a disk of at most 100 MiB, mounted at the path in <c>DISTSTORE_SMALL_DISK</c> (Linux, as root: <c>mount -t
+/// tmpfs -o size=40m none /mnt/small</c>).
+/// </summary>
+public sealed class FullDiskTests
+{
+    private const long MaxSize = 100 << 20;
+
+    [SkippableFact]
+    public async Task On_a_full_disk_writes_fail_reads_work_and_no_acknowledged_write_is_lost()
+    {
+        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_SMALL_DISK");
+        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_SMALL_DISK names no small file system");
+        string ballast = Path.Combine(disk, "ballast");
+        long size = new DriveInfo(disk).TotalSize;
+        Assert.InRange(size, 1, MaxSize);
+        await File.WriteAllBytesAsync(ballast, new byte[size / 2]); // space for the log replay when the store opens
+        using var folder = new TestFolder();
+        RocksStoreOptions options = folder.Options with { Path = Path.Combine(disk, "data") };
+        LogPosition answered;
+        await using (RocksStore store = RocksStore.Open(options))
+        {
+            await store.WriteAsync(("first", "1"));
+            StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(() =>
+                store.FillAsync(10_000_000, valueBytes: 2000, perBatch: 100)
+            );
+            answered = store.State.Last;
+            Assert.Contains("space", e.ToString(), StringComparison.OrdinalIgnoreCase);
+            Assert.NotNull(store.Failure);
+            await Assert.ThrowsAsync<StoreFailedException>(async () =>
+                await store.AppendAsync(1, StoreWrites.Next(answered, ("x", "1")))
+            );
+            Assert.Equal("1", (await store.ReadAsync("first")).Text());
+            Assert.Equal(answered, store.State.Last);
+        }
+
+        File.Delete(ballast);
+        await using (RocksStore again = RocksStore.Open(options))
+        {
+            Assert.True(again.State.Last >= answered, $"{again.State.Last} < {answered}");
+            await again.WriteAsync(("first", "2"));
+        }
+
+        RocksStore.Wipe(options.Path);
+    }
+}

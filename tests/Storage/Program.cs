@@ -1,0 +1,23 @@
+namespace Diststore.Storage.Tests;
+
+internal static class Program
+{
+    public static async Task<int> Main(string[] args)
+    {
+        if (args is ["restore", string folder, string file])
+        {
+            await using FileStream backup = File.OpenRead(file);
+            RocksStore.Restore(backup, TestFolder.OptionsOf(folder));
+            return 0;
+        }
+
+        if (args is not ["crash", string path, string seed])
+        {
+            Console.Error.WriteLine("this is a test assembly: run it with dotnet test");
+            return 2;
+        }
+
+        await CrashWriter.RunAsync(path, int.Parse(seed));
+        return 0;
+    }
+}
