@@ -1,7 +1,6 @@
 using Diststore.Contracts;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;

@@ -2,7 +2,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Grains;

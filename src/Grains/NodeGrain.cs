@@ -6,7 +6,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Grains.Events;

@@ -1,6 +1,5 @@
 using Diststore.Contracts;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Views;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;

@@ -1,6 +1,5 @@
 using System.Net;
 using Diststore.Client;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Monitoring;
@@ -14,7 +13,6 @@ using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Tests.Common;
 

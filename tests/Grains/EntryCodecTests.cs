@@ -2,7 +2,6 @@ using System.Collections.Immutable;
 using System.IO.Pipelines;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Diststore.Contracts;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;

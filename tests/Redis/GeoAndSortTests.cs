@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Geo;
 using Diststore.Server.Access;

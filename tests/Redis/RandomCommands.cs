@@ -1,5 +1,4 @@
 using System.Globalization;
-using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Redis.Tests;
 

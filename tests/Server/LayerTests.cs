@@ -158,6 +158,17 @@ public sealed partial class LayerTests
             static file => File.ReadLines(file).Count() > 500
         );
 
+    [Theory]
+    [InlineData("src")]
+    [InlineData("tests")]
+    public void No_folder_has_more_than_28_files(string top) =>
+        Assert.Empty(
+            Directory
+                .GetFiles(Path.Combine(Programs.Root(), top), "*.cs", SearchOption.AllDirectories)
+                .CountBy(static file => Path.GetDirectoryName(file)!)
+                .Where(static folder => folder.Value > 28)
+        );
+
     [Fact]
     public void Core_mentions_Redis_only_for_addresses_and_the_names_of_databases()
     {

@@ -1,7 +1,6 @@
 using System.Net;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Replication;
-using Diststore.Redis.Types;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Caching;
 

@@ -35,12 +35,6 @@ namespace Diststore.Core.Nodes;
 /// </remarks>
 public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 {
-    /// <summary>
-    /// Limits the concurrent multi-gets (reads of many keys) that call other nodes. Each multi-get keeps two things in
-    /// memory: the response for its client, and the reply of one called node.
-    /// </summary>
-    internal const int MaxMultiGets = 16;
-
     // A node that reaches no other one sends its clients away after this time.
     private static readonly TimeSpan MaxIsolation = TimeSpan.FromSeconds(3);
 
@@ -132,7 +126,12 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, _gatewayFeed);
         var fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, fetchHandler);
-        var multiGetLimiter = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
+        var multiGetLimiter = new ConcurrencyLimiter(
+            MultiGet.MaxAtNode,
+            MultiGet.MaxWaiting,
+            settings.ReplyTimeout,
+            time
+        );
         _reads = new ReadDispatcher(
             _context,
             _roleManager,

@@ -3,7 +3,6 @@ using Diststore.Core.Caching;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;

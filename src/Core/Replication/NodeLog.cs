@@ -2,7 +2,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Model.Writes;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Replication;

@@ -1,6 +1,5 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Replication;
 

@@ -1,6 +1,5 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Redis.Commands;
 

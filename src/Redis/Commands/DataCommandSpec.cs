@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 

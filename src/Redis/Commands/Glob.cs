@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Redis.Commands;
 

@@ -2,7 +2,6 @@ using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
 
 namespace Diststore.Redis.Commands;

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Redis.Resp;
 

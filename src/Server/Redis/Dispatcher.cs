@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Globalization;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;

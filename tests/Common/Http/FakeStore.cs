@@ -8,7 +8,6 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Writes;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary.Evaluation;
 using Diststore.Core.Replication.Primary.Writes;

@@ -2,7 +2,6 @@ using System.Text;
 using CsCheck;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Discovery;
 
 namespace Diststore.Core.Tests.Model;

@@ -1,12 +1,9 @@
 using System.Diagnostics;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Discovery;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Nodes;
 

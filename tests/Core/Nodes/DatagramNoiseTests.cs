@@ -1,17 +1,14 @@
 using System.Security.Cryptography;
 using System.Text;
 using CsCheck;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Replication;
 using Diststore.Core.Tests.Model;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Nodes;
 

@@ -8,7 +8,6 @@ using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Nodes;
 

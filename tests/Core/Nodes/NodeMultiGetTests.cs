@@ -10,7 +10,6 @@ using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Nodes;
 

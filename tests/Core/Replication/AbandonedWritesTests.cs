@@ -1,4 +1,3 @@
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
@@ -7,7 +6,6 @@ using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Replication;
 

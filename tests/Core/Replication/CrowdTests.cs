@@ -1,7 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
@@ -9,7 +8,6 @@ using Diststore.Core.Replication;
 using Diststore.Core.Replication.ChangeFeed;
 using Diststore.Core.Replication.Primary.Reads;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Replication;
 

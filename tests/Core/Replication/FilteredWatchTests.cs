@@ -11,7 +11,6 @@ using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.ChangeFeed;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Replication;
 

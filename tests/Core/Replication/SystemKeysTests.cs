@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Caching;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -9,9 +8,7 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Replication;
 

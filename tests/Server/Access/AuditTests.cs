@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using Diststore.Server.Access;
 using Diststore.Server.Limits;
-using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 

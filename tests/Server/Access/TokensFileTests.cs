@@ -6,7 +6,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
-using Diststore.Server.Tests.Http;
 using Diststore.Server.Tests.Http.Changes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Reads;
 using Diststore.Server.Settings;
 using Diststore.Tests.Common.Http;
 

@@ -1,8 +1,6 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Server.Connections;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;

@@ -3,7 +3,6 @@ using System.Text;
 using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
-using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
 

@@ -6,7 +6,6 @@ using Diststore.Redis.Commands;
 using Diststore.Server.Access;
 using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
-using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;

@@ -11,7 +11,6 @@ using Diststore.Redis.Commands;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;

@@ -2,7 +2,6 @@ using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

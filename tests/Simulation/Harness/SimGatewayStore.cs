@@ -1,7 +1,6 @@
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;

@@ -3,7 +3,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
-using Diststore.Simulation.Workloads;
 using Diststore.Tests.Common;
 
 namespace Diststore.Simulation.Harness;

@@ -1,5 +1,4 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;

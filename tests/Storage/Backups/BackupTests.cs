@@ -4,7 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Model.Writes;
 using Diststore.Storage.Backups;
 using Diststore.Storage.Files;
 using Diststore.Storage.Repair;

@@ -3,7 +3,6 @@ using CsCheck;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests.Contract;

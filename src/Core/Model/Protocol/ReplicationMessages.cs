@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;

@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Stores;
 

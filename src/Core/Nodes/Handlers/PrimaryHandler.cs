@@ -9,7 +9,6 @@ using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary;
-using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Nodes.Handlers;
 

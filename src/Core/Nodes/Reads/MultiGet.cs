@@ -1,5 +1,4 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Nodes.Reads;
@@ -14,6 +13,12 @@ namespace Diststore.Core.Nodes.Reads;
 /// <param name="limiter">Limits the reads in progress.</param>
 internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
 {
+    /// <summary>
+    /// Limits the concurrent reads of a node that call other nodes. Each keeps two things in memory: the response for
+    /// its client, and the reply of one called node.
+    /// </summary>
+    public const int MaxAtNode = 16;
+
     /// <summary>Limits the reads that wait for the limiter, each for a limited time.</summary>
     public const int MaxWaiting = 1024;
 

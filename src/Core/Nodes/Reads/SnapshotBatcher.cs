@@ -2,7 +2,6 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 
 namespace Diststore.Core.Nodes.Reads;

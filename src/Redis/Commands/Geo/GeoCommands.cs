@@ -1,6 +1,5 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;

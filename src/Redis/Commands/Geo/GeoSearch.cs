@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;

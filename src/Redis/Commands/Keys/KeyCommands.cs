@@ -1,7 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using static Diststore.Redis.Commands.CommandFlags;

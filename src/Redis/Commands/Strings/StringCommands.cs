@@ -1,7 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;

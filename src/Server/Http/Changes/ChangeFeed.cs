@@ -3,7 +3,6 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Model.Writes;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Responses;
 using Microsoft.Extensions.Logging;

@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Model.Writes;
 using Diststore.Server.Formats;
 using Diststore.Server.Http.Responses;
 using Microsoft.AspNetCore.Http;

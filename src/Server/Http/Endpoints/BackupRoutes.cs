@@ -1,5 +1,4 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Protocol;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;

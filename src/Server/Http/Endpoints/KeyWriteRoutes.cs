@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;

@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Model.Writes;
 using Diststore.Server.Formats;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Requests;

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Authorization;

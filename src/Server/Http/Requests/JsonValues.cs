@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Server.Http.Requests;
 

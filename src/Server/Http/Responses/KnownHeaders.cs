@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Reads;
 using Diststore.Redis.Types;
 using Diststore.Server.Formats;
 using Microsoft.Extensions.Primitives;

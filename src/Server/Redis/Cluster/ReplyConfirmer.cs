@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 

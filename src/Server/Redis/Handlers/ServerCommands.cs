@@ -2,9 +2,7 @@ using System.Text;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
-using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
-using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using static Diststore.Server.Redis.Sessions.SessionFlags;
 

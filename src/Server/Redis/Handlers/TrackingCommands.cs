@@ -1,6 +1,5 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Reads;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Server.Redis.Cluster;

@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;

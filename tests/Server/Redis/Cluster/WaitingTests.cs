@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;

@@ -4,7 +4,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.Server.Access;
 using Diststore.Server.Redis.PubSub;
-using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

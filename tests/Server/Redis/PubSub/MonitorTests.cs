@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 using Diststore.Server.Access;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Redis.Sessions;
-using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -1,6 +1,5 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
-using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Core.Replication.Primary.Cleanup;
 

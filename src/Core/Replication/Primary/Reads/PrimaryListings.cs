@@ -2,7 +2,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Replication.Primary.Cleanup;
 
 namespace Diststore.Core.Replication.Primary.Reads;
 

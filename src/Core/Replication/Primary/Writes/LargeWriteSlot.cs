@@ -1,5 +1,3 @@
-using Diststore.Core.Model.Health;
-
 namespace Diststore.Core.Replication.Primary.Writes;
 
 /// <summary>

@@ -1,10 +1,8 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication.Primary.Evaluation;
 

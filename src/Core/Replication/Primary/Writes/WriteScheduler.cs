@@ -1,5 +1,4 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
