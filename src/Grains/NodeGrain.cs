@@ -23,6 +23,8 @@ namespace Diststore.Grains;
 /// </summary>
 /// <remarks>
 /// The grain's key is the node's name, and the grain runs in that node's silo. Its callers are nodes and gateways.
+/// If a call of gateways has the signature of a call between nodes, implement it explicitly. A public method would
+/// answer both, and a node would then pass a call on instead of refusing it.
 /// </remarks>
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
@@ -63,7 +65,7 @@ internal sealed class NodeGrain(
         return ServingNode().ReadFirstAsync(query).AsTask();
     }
 
-    public Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query)
+    Task<Reply<Entry?[]>> INodeGrain.ReadSnapshotAsync(MultiGetRequest query)
     {
         GatewayRequests.Check(query.Keys, MultiGetRequest.MaxKeys);
         return ServingNode().ReadSnapshotAsync(query);
@@ -85,32 +87,26 @@ internal sealed class NodeGrain(
         return result;
     }
 
-    public async Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
-    {
-        request = gatewayRequests.CheckQuery(request);
-        return gatewayRequests.RefusalIfTooLarge(request, node.Name) is { } refusal
-            ? new Refusal(RefusalCode.TooLarge, refusal.Detail!)
-            : await ServingNode().QueryAsync(request);
-    }
+    Task<Reply<PipelineResult[]>> INodeGrain.QueryAsync(CommandRequest request) => QueryForGatewayAsync(request);
 
     public Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk) =>
         _gatewayCalls.ExchangeAsync(chunk, async request => request switch
             {
-                CommandRequest { IdempotencyToken: null } query => await QueryAsync(query),
+                CommandRequest { IdempotencyToken: null } query => await QueryForGatewayAsync(query),
                 _ => await WriteAsync((CommandRequest)request, CancellationToken.None),
             });
 
     public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) => _peerCalls.ExchangeAsync(chunk, node.Api.CallAsync);
 
-    public Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
+    Task<Reply<MessageReply>> INodeGrain.CallBrokerAsync(MessageRequest request) =>
         ServingNode().CallBrokerAsync(request).AsTask();
 
     public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => ServingNode().DeleteAsync(request).AsTask();
 
-    public Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query) =>
+    Task<Reply<ChangesResult>> INodeGrain.ReadChangesAsync(ChangesQuery query) =>
         ServingNode().ReadChangesAsync(query).AsTask();
 
-    public Task<Reply<ListResult>> ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
+    Task<Reply<ListResult>> INodeGrain.ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
 
     public Task<Reply<Guid>> StartBackupAsync() => ServingNode().Access.StartBackupAsync().AsTask();
 
@@ -176,6 +172,14 @@ internal sealed class NodeGrain(
     {
         GatewayRequests.Check(key);
         return base.GetLocalAsync(key);
+    }
+
+    private async Task<Reply<PipelineResult[]>> QueryForGatewayAsync(CommandRequest request)
+    {
+        request = gatewayRequests.CheckQuery(request);
+        return gatewayRequests.RefusalIfTooLarge(request, node.Name) is { } refusal
+            ? new Refusal(RefusalCode.TooLarge, refusal.Detail!)
+            : await ServingNode().QueryAsync(request);
     }
 
     // Returns the node for a gateway's request, unless the node is stopping.
