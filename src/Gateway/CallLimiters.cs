@@ -1,5 +1,4 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Writes;

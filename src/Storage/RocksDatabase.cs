@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Reads;
 using Diststore.Storage.Rows;

@@ -4,7 +4,6 @@ using System.IO.Pipelines;
 using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Server.Connections.Cluster;
 using Microsoft.Extensions.DependencyInjection;

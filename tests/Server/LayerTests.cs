@@ -162,11 +162,11 @@ public sealed partial class LayerTests
     [InlineData("src")]
     [InlineData("tests")]
     public void No_folder_has_more_than_28_files(string top) =>
-        Assert.Empty(
+        Assert.DoesNotContain(
             Directory
                 .GetFiles(Path.Combine(Programs.Root(), top), "*.cs", SearchOption.AllDirectories)
-                .CountBy(static file => Path.GetDirectoryName(file)!)
-                .Where(static folder => folder.Value > 28)
+                .CountBy(static file => Path.GetDirectoryName(file)!),
+            static folder => folder.Value > 28
         );
 
     [Fact]

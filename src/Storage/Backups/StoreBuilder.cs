@@ -1,7 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
 using Diststore.Storage.Rows;

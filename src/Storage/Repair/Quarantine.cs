@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Model.Writes;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Files;
 using Diststore.Storage.Rows;

@@ -2,7 +2,6 @@ using System.Collections.Immutable;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Model.Writes;
 using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage.Rows;

@@ -1,10 +1,8 @@
 using System.Runtime.InteropServices;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Writes;
 using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
-using Diststore.Storage.Reads;
 
 namespace Diststore.Storage.Rows;
 

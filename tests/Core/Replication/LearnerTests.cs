@@ -4,7 +4,6 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Replication;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;

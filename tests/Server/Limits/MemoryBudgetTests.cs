@@ -1,5 +1,4 @@
 using System.Buffers;
-using Diststore.Core.Model.Writes;
 using Diststore.Server.Http.Changes;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Limits;

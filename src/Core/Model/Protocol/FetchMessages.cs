@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Model.Protocol;

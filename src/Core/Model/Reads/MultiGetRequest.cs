@@ -1,5 +1,4 @@
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Model.Reads;
 

@@ -1,7 +1,5 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Model.Writes;
 
