@@ -10,7 +10,12 @@ namespace Diststore.Server.Redis.Cluster;
 /// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="send">Sends a request.</param>
-internal sealed class PipelineCoalescer(TimeProvider time, Func<PipelineRequest, Task<RequestOutcome>> send)
+/// <param name="delay">Delays the next request further; null for queries, which need no fsync. Guarded by the lock.</param>
+internal sealed class PipelineCoalescer(
+    TimeProvider time,
+    Func<PipelineRequest, Task<RequestOutcome>> send,
+    CommitDelay? delay = null
+)
 {
     /// <summary>
     /// The limit for the pipelines of a request, in bytes. It must count as a small write at the primary.
@@ -44,10 +49,12 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<PipelineRequest,
 
         Collecting collecting;
         Task previous;
+        TaskCompletionSource? delayToEnd = null;
         lock (_lock)
         {
             if (_collecting is null || _collecting.SizeBytes + bytes > MaxBytes)
             {
+                delayToEnd = _collecting?.DelayEnd; // that request is full
                 _collecting = new Collecting();
             }
 
@@ -55,8 +62,13 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<PipelineRequest,
             previous = _lastSent;
             index = collecting.Request.Add(pipeline, wait);
             collecting.SizeBytes += bytes;
+            if (delay?.OnArrived() == true)
+            {
+                delayToEnd ??= collecting.DelayEnd;
+            }
         }
 
+        delayToEnd?.TrySetResult();
         if (index == 0)
         {
             _ = CollectAndSendAsync(collecting, previous);
@@ -68,6 +80,7 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<PipelineRequest,
     private async Task CollectAndSendAsync(Collecting collecting, Task previous)
     {
         await previous.WaitAsync(MaxCollectTime, time).IgnoreFailure();
+        await DelayAsync(collecting).IgnoreFailure();
         lock (_lock)
         {
             if (_collecting == collecting)
@@ -79,9 +92,30 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<PipelineRequest,
         }
 
         // An exception is not thrown here. SetFromTask passes it to the pipelines.
+        long beganAt = time.GetTimestamp();
         Task<RequestOutcome> sending = send(collecting.Request);
         await sending.IgnoreFailure();
+        lock (_lock)
+        {
+            delay?.OnAnswering(collecting.Request.Count, beganAt);
+        }
+
         collecting.Outcome.SetFromTask(sending);
+    }
+
+    private Task DelayAsync(Collecting collecting)
+    {
+        lock (_lock)
+        {
+            TimeSpan remaining = delay?.Remaining ?? TimeSpan.Zero;
+            if (remaining == TimeSpan.Zero || _collecting != collecting)
+            {
+                return Task.CompletedTask;
+            }
+
+            collecting.DelayEnd = new TaskCompletionSource();
+            return collecting.DelayEnd.Task.WaitAsync(remaining, time);
+        }
     }
 
     private sealed class Collecting
@@ -89,6 +123,9 @@ internal sealed class PipelineCoalescer(TimeProvider time, Func<PipelineRequest,
         public PipelineRequest Request { get; } = new();
 
         public int SizeBytes { get; set; }
+
+        /// <summary>Ends the commit delay early; null if the request has none.</summary>
+        public TaskCompletionSource? DelayEnd { get; set; }
 
         public TaskCompletionSource<RequestOutcome> Outcome { get; } = new();
     }

@@ -24,6 +24,9 @@ internal sealed class PipelineRequest : IWaitingClient
     /// </summary>
     public Action? OnAbandoned { get; set; }
 
+    /// <summary>The number of pipelines.</summary>
+    public int Count => _pipelines.Count;
+
     /// <summary>Adds a pipeline, and returns its index.</summary>
     public int Add(Command[] pipeline, CommandWait wait)
     {

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
@@ -46,7 +47,7 @@ internal sealed class WriteSender
         _maxValueBytes = maxValueBytes;
         _recentPosition = new RecentPosition(Time);
         _confirmer = new ReplyConfirmer(cluster);
-        _coalescer = new PipelineCoalescer(Time, SendRequestAsync);
+        _coalescer = new PipelineCoalescer(Time, SendRequestAsync, new CommitDelay(Time));
         Outages = new OutageMonitor(cluster, ProbeAsync);
     }
 

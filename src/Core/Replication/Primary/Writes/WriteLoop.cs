@@ -1,6 +1,5 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
@@ -104,6 +103,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, ReadLe
             return; // FailAll has answered the writes
         }
 
+        primary.WriteScheduler.OnAnswering(writes, _inFlight.BeganAt);
         _inFlight = null;
         primary.Evaluator.OnCommitted(evaluated.Keys);
         if (evaluated.Keys.Messages.Count > 0 && !primary.Broker.MayHaveSessions)

@@ -48,6 +48,9 @@ internal sealed class WriteQueue
     /// <summary>True if a write is waiting outside of the queue of slow writes.</summary>
     public bool HasQuickWrites => _putBack.Count + _smallWrites.Count + _largeWrites.Count > 0;
 
+    /// <summary>True if a further small write would probably join the next batch.</summary>
+    public bool MayGrow => _putBack.Count == 0 && _smallBytes + _largeBytes < MaxBatchBytes / 2;
+
     /// <summary>Adds a write. Returns false if the queue is full.</summary>
     public bool TryAdd(WaitingWrite write)
     {

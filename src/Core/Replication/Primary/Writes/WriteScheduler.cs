@@ -29,6 +29,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryRole primary)
     private readonly WriteQueue _queue = new();
     private readonly RoomSteps _room = new(context, primary);
     private readonly AsyncCondition _changed = new();
+    private readonly CommitDelay _delay = new(context.Time);
     private List<WaitingWrite> _taken = []; // the last batch from the queue
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
@@ -57,6 +58,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryRole primary)
             return write.Refuse(WriteOutcome.NotPrimary, primary.NewestView);
         }
 
+        _delay.OnArrived();
         return EnqueueAsync(write);
     }
 
@@ -146,6 +148,10 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryRole primary)
             {
                 await _changed.WaitAsync(slowPauseLeft, context.Time, context.Stopping);
             }
+            else if (_delay.Remaining is { Ticks: > 0 } delay && _queue.MayGrow)
+            {
+                await _changed.WaitAsync(delay, context.Time, context.Stopping);
+            }
             else if (_evaluationTime > MaxEvaluationTime)
             {
                 _evaluationTime = TimeSpan.Zero;
@@ -179,6 +185,10 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryRole primary)
 
         ReturnToQueue(writes);
     }
+
+    /// <summary>Call it just before the writes of a committed batch get their replies.</summary>
+    public void OnAnswering(List<WaitingWrite> writes, long beganAt) =>
+        _delay.OnAnswering(writes.Count(static write => write.ArrivedAt is not null), beganAt);
 
     /// <summary>
     /// Brings the keys of the next batch into the store's caches. The result is not used, because the batch in flight
