@@ -17,6 +17,8 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("form", HttpTargets.ParseForm),
         new("json-body", JsonTargets.ParseBody),
         new("redis", RedisTargets.ParseCommands),
+        new("cjson", RedisTargets.ParseScriptJson),
+        new("cmsgpack", RedisTargets.ParseScriptMessagePack),
         new("datagram", ClusterTargets.ParseDatagram),
         new("handshake", ClusterTargets.ParseHandshake),
         new("entry", ClusterTargets.ParseEntry),

@@ -24,10 +24,7 @@ internal static class RedisTargets
         List<RespRequest> whole = Read([input]),
             pieces = Read(input.Chunk(3));
         Assert.Equal(whole.Select(Describe), pieces.Select(Describe));
-        var space = new KeySpace([], DateTimeOffset.UnixEpoch.AddYears(50), TimeProvider.System, new Random(0))
-        {
-            Store = new MemoryStore(Guid.Empty, TimeProvider.System).OpenSnapshot(),
-        };
+        KeySpace space = NewKeySpace();
         foreach (RespRequest request in whole.Where(static request => request.Error is null))
         {
             Evaluate(request.Arguments, space);
@@ -35,6 +32,37 @@ internal static class RedisTargets
 
         return whole.Count > 0 && whole.All(static request => request.Error is null);
     }
+
+    /// <summary>The input of <c>cjson.decode</c>.</summary>
+    public static bool ParseScriptJson(byte[] input) =>
+        RoundTrip("cjson.encode_invalid_numbers(true) local decode, encode = cjson.decode, cjson.encode", input);
+
+    /// <summary>The input of <c>cmsgpack.unpack</c>.</summary>
+    public static bool ParseScriptMessagePack(byte[] input) =>
+        RoundTrip("local decode, encode = cmsgpack.unpack, cmsgpack.pack", input);
+
+    // Decoding fails only with an error that a script can catch. What is decoded can be encoded, and decoded again.
+    private static bool RoundTrip(string functions, byte[] input)
+    {
+        string script = $"""
+            {functions}
+            local is_valid, value = pcall(decode, ARGV[1])
+            if not is_valid then return 0 end
+            decode(encode(value))
+            return 1
+            """;
+        byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray(), input];
+        var command = new ClientCommand(arguments, Keys: [], Scope: new KeyScope(Database: 0, AllowedPrefix: ""));
+        string reply = Encoding.Latin1.GetString(Engine.Execute(command, NewKeySpace()).Reply!);
+        Assert.Matches("^:[01]|was stopped and has changed nothing", reply);
+        return reply == ":1\r\n";
+    }
+
+    private static KeySpace NewKeySpace() =>
+        new([], DateTimeOffset.UnixEpoch.AddYears(50), TimeProvider.System, new Random(0))
+        {
+            Store = new MemoryStore(Guid.Empty, TimeProvider.System).OpenSnapshot(),
+        };
 
     // Scripts are left out, because an endless one would take its whole time limit.
     private static void Evaluate(byte[][] arguments, KeySpace space)

@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Text;
+using System.Text.RegularExpressions;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
@@ -89,7 +90,7 @@ public sealed class ScriptFunctionTests
     [InlineData("cjson.decode('[1234567890123456789]')[1] == tonumber('1234567890123456789')", "true")]
     [InlineData("cjson.encode(cjson.decode('1234567890123456789'))", "1.2345678901235e+18")]
     [InlineData("unpack(cjson.decode('[Infinity, -Infinity, 1e2, true]'))", "inf -inf 100 true")]
-    [InlineData("cjson.decode('NaN') ~= cjson.decode('NaN'), (pcall(cjson.decode, '[NaNa]'))", "true false")]
+    [InlineData("cjson.decode('NaN') ~= cjson.decode('-nan'), (pcall(cjson.decode, '[NaNa]'))", "true false")]
     [InlineData("""cjson.encode(cjson.decode('[\n"\\\\", "NaN\\"\n\t",\n1]'))""", """["\\","NaN\"\n\t",1]""")]
     [InlineData("cjson.new().encode_max_depth(1), cjson.encode({{1}}), cjson.new().decode('2')", "1 [[1]] 2")]
     [InlineData("rawget(_G, 'cjson') == cjson, rawget(_G, 'os'), rawget({7}, 1)", "true nil 7")]
@@ -165,6 +166,101 @@ public sealed class ScriptFunctionTests
             """;
 
         Assert.Equal($":{length}\r\n", Run(script));
+    }
+
+    // Scripts compare encodings with stored ones, so the bytes must never change. The digest is from an independent
+    // implementation in Lua.
+    [Fact]
+    public void The_encodings_of_random_values_stay_the_same()
+    {
+        const string Script = """
+            local seed = 1
+            local function random(n) seed = seed * 16807 % 2147483647 return seed % n end
+            local function text()
+              local bytes = {}
+              for i = 1, random(3) == 0 and random(300) or random(8) do bytes[i] = string.char(random(256)) end
+              return table.concat(bytes)
+            end
+            local function number()
+              local kind = random(3)
+              if kind == 0 then return (random(3) - 1) * (1 << random(63)) + random(3) - 1 end
+              return (random(2000001) - 1000000) * (kind == 1 and 2 ^ (random(140) - 70) or 0.001)
+            end
+            local function value(depth)
+              local kind = random(depth < 4 and 7 or 4)
+              if kind == 0 then return text() elseif kind == 1 then return number()
+              elseif kind == 2 then return random(2) == 0 elseif kind == 3 then return cjson.null end
+              local t = {}
+              for i = 1, random(depth == 0 and 40 or 6) do
+                local key = kind == 4 and i or kind == 5 and 'k' .. text() or random(3) == 0 and number() or random(12)
+                t[key] = value(depth + 1)
+              end
+              return t
+            end
+            local parts = {}
+            for i = 1, 300 do
+              local one = value(0)
+              local packed = cmsgpack.pack(one, i)
+              parts[i] = select(2, pcall(cjson.encode, one)) .. packed .. cmsgpack.pack(cmsgpack.unpack(packed))
+            end
+            return redis.sha1hex(table.concat(parts))
+            """;
+
+        Assert.Equal("$40\r\n6653c548401ec965f8f64edfd5cfb49d67a7b2f1\r\n", Run(Script));
+    }
+
+    [Theory]
+    [InlineData("cjson.encode({type})", "Cannot serialise function: type not supported")]
+    [InlineData("cjson.encode({[true] = 1})", "Cannot serialise boolean: table key must be a number or string")]
+    [InlineData("cjson.encode({[100] = 1})", "excessively sparse array")]
+    [InlineData("cjson.encode(0 / 0)", "must not be NaN or Inf")]
+    [InlineData("cjson.encode_number_precision(-1) cjson.encode(0.5)", "invalid conversion")]
+    [InlineData("cjson.encode_max_depth(1e9) local t = {} t[1] = t cjson.encode(t)", "excessive nesting (1001)")]
+    [InlineData("cmsgpack.pack()", "needs input")]
+    [InlineData(@"cmsgpack.unpack('\xc1')", "Bad data format")]
+    [InlineData(@"cmsgpack.unpack('\xa5ab')", "Missing bytes")]
+    [InlineData(@"cmsgpack.unpack('\xdd\xff\xff\xff\xff')", "Missing bytes")]
+    [InlineData(@"cmsgpack.unpack('\x81\xc0\x01')", "table index is nil")]
+    [InlineData(@"cmsgpack.unpack(('\x91'):rep(1e5))", "stack overflow")]
+    [InlineData(@"cmsgpack.unpack(('\x01'):rep(2e6))", "stack overflow")]
+    [InlineData("cmsgpack.unpack_one('a', 2)", "Invalid request")]
+    public void A_script_can_catch_the_error_of_a_codec(string code, string error) =>
+        Assert.Matches($@"^\$\d+\r\n.*{Regex.Escape(error)}", Run($"return select(2, pcall(function() {code} end))"));
+
+    [Theory]
+    [InlineData("cjson.encode({s, s, s, s, s})", "a string has more than 17 MiB")]
+    [InlineData("cmsgpack.pack(s, s, s, s, s)", "a string has more than 17 MiB")]
+    [InlineData(@"cmsgpack.unpack('\xdd\0\x50\0\0' .. s .. s)", "more than 64 MiB of memory")]
+    [InlineData(@"cmsgpack.unpack('\xde\xff\xff' .. s)", "a table has more than 16384 keys")]
+    public void A_codec_has_the_limits_of_its_script(string code, string error) =>
+        Assert.Contains(
+            error,
+            Run($"local s = ('x'):rep(4e6) pcall(function() {code} end) return 1"),
+            StringComparison.Ordinal
+        );
+
+    // Lua's matcher gets only short texts.
+    [Theory]
+    [InlineData("[^,]+")]
+    [InlineData("(%a+)=(%d*)")]
+    [InlineData("()(%d-),")]
+    [InlineData("^a")]
+    [InlineData("%d*")]
+    public void A_pattern_finds_the_same_in_a_short_and_in_a_long_text(string pattern)
+    {
+        string script = $$"""
+            local function matches(text)
+              local all = {text:find('{{pattern}}')}
+              for first, second in text:gmatch('{{pattern}}') do
+                all[#all + 1] = first .. '|' .. tostring(second)
+                if #all == 6 then return table.concat(all, ' ') end
+              end
+            end
+            local text = ('a=1,^a,bc=,23,'):rep(9)
+            return matches(text) == matches(text .. (','):rep(2e6)) and matches(text)
+            """;
+
+        Assert.Matches(@"^\$\d\d", Run(script));
     }
 
     [Fact]

@@ -27,10 +27,12 @@ internal sealed class LuaLimits
     private const int MaxBytesBetweenChecks = 8 << 20;
     private const int TableCostDivisor = 8;
     private const int MaxInstructionsBetweenChecks = 64;
+    private const int ValuesBetweenChecks = 32;
     private const int LargeBlockBytes = 4096;
     private const int TableKeyBytes = 24; // see Node in lobject.h
 
     private static readonly string TooManyKeys = $"a table has more than {MaxTableKeys} keys";
+    private static readonly string TooLong = $"a string has more than {MaxStringBytes >> 20} MiB";
 
     // Static, because the interpreter's finalizer frees its memory when this object may be gone.
     private static readonly LuaAlloc Allocator = Allocate;
@@ -46,6 +48,7 @@ internal sealed class LuaLimits
 
     private long _bytesBefore;
     private int _instructionsBetweenChecks;
+    private uint _values; // that .NET has handled for the running script
     private bool _isInLua;
     private LuaType _lastCreated;
     private Exception? _failure;
@@ -69,6 +72,15 @@ internal sealed class LuaLimits
         }
     }
 
+    /// <summary>Throws if .NET would create a string that is too long.</summary>
+    public static void CheckStringBytes(long bytes)
+    {
+        if (bytes > MaxStringBytes)
+        {
+            throw new WorkLimitException(TooLong);
+        }
+    }
+
     /// <summary>Starts measuring the time and the memory of a script.</summary>
     public void Begin(KeySpace keys)
     {
@@ -79,6 +91,7 @@ internal sealed class LuaLimits
 
         _beganAt = _clock.Read() - _clock.ScriptTime;
         _bytesBefore = Bytes;
+        _values = 0;
         CheckEvery(MaxInstructionsBetweenChecks);
     }
 
@@ -109,6 +122,7 @@ internal sealed class LuaLimits
         _isInLua = true;
         LuaStatus status = Lua.PCall(arguments, results, 0);
         _isInLua = false;
+        CheckTime();
         ThrowIfStopped();
         if (status != LuaStatus.OK)
         {
@@ -117,37 +131,56 @@ internal sealed class LuaLimits
     }
 
     /// <summary>
-    /// Returns a function that Lua can call. Its results are the value that <paramref name="function"/> pushes, and
-    /// whether that is an error. An exception stops the script.
+    /// Returns a function that Lua can call. Its results are nil and the values that <paramref name="function"/> pushes,
+    /// or the message of a <see cref="ScriptException"/>. Any other exception stops the script.
     /// </summary>
-    public LuaFunction Export(Func<bool> function) =>
+    public LuaFunction Export(Action function) =>
         _ =>
         {
             _isInLua = false;
-            int results = 0;
+            int arguments = Lua.GetTop();
             try
             {
-                bool hasSucceeded = function();
-                Lua.PushBoolean(!hasSucceeded);
-                results = 2;
+                function();
+                Lua.PushNil();
+                Lua.Insert(arguments + 1);
+            }
+            catch (ScriptException error)
+            {
+                Lua.SetTop(arguments);
+                Lua.PushString(error.Message);
             }
             catch (Exception exception)
             {
+                Lua.SetTop(arguments);
                 Stop(exception);
             }
 
             _isInLua = true;
-            return results;
+            return Lua.GetTop() - arguments;
         };
 
     /// <summary>Throws the reason if the script must end. Each loop over a script's values calls this.</summary>
     public void ThrowIfStopped()
     {
-        CheckTime();
+        // Reading the clock costs more than most values do.
+        _values++;
+        if (_values % ValuesBetweenChecks == 0)
+        {
+            CheckTime();
+        }
+
         if (_failure is not null)
         {
             ExceptionDispatchInfo.Throw(_failure);
         }
+    }
+
+    /// <summary>Throws if the script must not allocate so many further bytes.</summary>
+    public void CheckMemory(long bytes)
+    {
+        StopIfOverMemory(bytes);
+        ThrowIfStopped();
     }
 
     // See lua_Alloc in the Lua reference manual.
@@ -172,10 +205,7 @@ internal sealed class LuaLimits
     {
         LuaType type = isNew ? (LuaType)formerSize : LuaType.None;
         long growth = isNew ? size : size - formerSize;
-        if (growth > 0 && Bytes + growth - _bytesBefore > _limits.LuaBytes)
-        {
-            StopAtLimit($"it needs more than {_limits.LuaBytes >> 20} MiB of memory", LimitKind.Bytes);
-        }
+        StopIfOverMemory(growth);
 
         // Small blocks are never refused, because each refusal collects all garbage.
         if (growth >= LargeBlockBytes)
@@ -196,6 +226,14 @@ internal sealed class LuaLimits
         return true;
     }
 
+    private void StopIfOverMemory(long growth)
+    {
+        if (growth > 0 && Bytes + growth - _bytesBefore > _limits.LuaBytes)
+        {
+            StopAtLimit($"it needs more than {_limits.LuaBytes >> 20} MiB of memory", LimitKind.Bytes);
+        }
+    }
+
     private void CheckLargeBlock(LuaType type, long size)
     {
         // A C function can rehash a table again and again.
@@ -212,7 +250,7 @@ internal sealed class LuaLimits
 
         if (_isInLua && type == LuaType.String && size > MaxStringBytes)
         {
-            StopAtLimit($"a string has more than {MaxStringBytes >> 20} MiB");
+            StopAtLimit(TooLong);
         }
 
         long cost = type == LuaType.String ? size : size / TableCostDivisor;

@@ -47,7 +47,11 @@ internal sealed class LuaSandbox
         _lua.OpenLibs();
         Export("execute", Execute);
         Export("sha1hex", Digest);
-        Export("decode_json", new LuaJson(_lua, _limits).Decode);
+        Export("encode_json", () => new JsonEncoder(_lua, _limits).Encode());
+        Export("decode_json", new JsonDecoder(_lua, _limits).Decode);
+        var messagePack = new MessagePackCodec(_lua, _limits);
+        Export("pack_msgpack", messagePack.Pack);
+        Export("unpack_msgpack", messagePack.Unpack);
         _lua.PushLightUserData(0);
         _lua.SetGlobal("json_null");
         foreach (string name in Files)
@@ -130,7 +134,7 @@ internal sealed class LuaSandbox
         }
     }
 
-    private void Export(string name, Func<bool> function)
+    private void Export(string name, Action function)
     {
         _functions.Add(_limits.Export(function));
         _lua.Register(name, _functions[^1]);
@@ -170,8 +174,8 @@ internal sealed class LuaSandbox
         _bytesAfterCollection = _limits.Bytes;
     }
 
-    // redis.call: Lua's stack has the RESP version, and then the command.
-    private bool Execute()
+    // redis.call: Lua's stack has the RESP version, and then the command. Pushes the reply, and whether it is an error.
+    private void Execute()
     {
         _callReply.Clear();
         _callReply.Protocol = (int)_lua.ToInteger(1);
@@ -191,14 +195,10 @@ internal sealed class LuaSandbox
         ReadOnlySpan<byte> reply = _callReply.Written.Span;
         bool isError = _callReply.Outcome == CommandStatus.Error;
         _values.PushReply(ref reply);
-        return !isError;
+        _lua.PushBoolean(isError);
     }
 
-    private bool Digest()
-    {
-        _lua.PushString(ScriptStore.DigestOf(_lua.ToBuffer(1, callMetamethod: false)));
-        return true;
-    }
+    private void Digest() => _lua.PushString(ScriptStore.DigestOf(_lua.ToBuffer(1, callMetamethod: false)));
 
     // The reference is the script's index in Lua's registry.
     private readonly record struct Compiled(ScriptFlags Flags, int Reference);

@@ -41,7 +41,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
         {
             arguments[i] = lua.Type(first + i) switch
             {
-                LuaType.String => lua.ToBuffer(first + i, callMetamethod: false),
+                LuaType.String => lua.BytesAt(first + i).ToArray(),
                 LuaType.Number => Encoding.ASCII.GetBytes(FormatNumber(first + i)),
                 _ => throw new CommandException("ERR Lua redis lib command arguments must be strings or integers"),
             };
@@ -81,11 +81,11 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
                 lua.PushBoolean(false);
                 break;
             case '$' or '=':
-                lua.PushBuffer(replies[..(int)number].ToArray());
+                lua.PushBytes(replies[..(int)number]);
                 replies = replies[((int)number + 2)..];
                 break;
             case '+' or '-':
-                lua.PushBuffer(line.ToArray());
+                lua.PushBytes(line);
                 Wrap(type == '+' ? "ok" : "err");
                 break;
             case ',':
@@ -131,7 +131,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
         switch (lua.Type(top))
         {
             case LuaType.String:
-                reply.Bulk(lua.ToBuffer(top, callMetamethod: false));
+                reply.Bulk(lua.BytesAt(top));
                 break;
             case LuaType.Number:
                 reply.Integer(lua.ToIntegerX(top) ?? (long)lua.ToNumber(top));

@@ -1,4 +1,4 @@
--- The library cjson. LuaJson.cs decodes. Unlike in Redis, keys are sorted.
+-- The library cjson. JsonEncoder.cs and JsonDecoder.cs do the work. Unlike in Redis, keys are sorted.
 local DEFAULT_SETTINGS = {
   encode_max_depth = 1000,
   decode_max_depth = 1000,
@@ -7,25 +7,13 @@ local DEFAULT_SETTINGS = {
   encode_sparse_array = false, -- true encodes a sparse array as an object
   encode_keep_buffer = true, -- without effect
 }
-local MAX_SAFE_SPARSE_LENGTH = 10
-local MAX_SPARSE_RATIO = 2
+local MAX_DEPTH = 1000 -- both use the stack of their thread
 
-local ESCAPED_BYTES = '[\0-\31"\\/\127]'
-local ESCAPES = { ['"'] = '\\"', ['\\'] = '\\\\', ['/'] = '\\/', ['\127'] = '\\u007f' }
-for code = 0, 31 do
-  ESCAPES[string.char(code)] = string.format('\\u%04x', code)
-end
-for character, letter in pairs({ ['\b'] = 'b', ['\f'] = 'f', ['\n'] = 'n', ['\r'] = 'r', ['\t'] = 't' }) do
-  ESCAPES[character] = '\\' .. letter
-end
-
--- Python writes these words for numbers. LuaJson.cs knows the text for NaN.
+-- Python writes these words for numbers. JsonDecoder.cs knows the text for NaN.
 local NUMBER_WORDS = { nan = '-0E-000', inf = '1e999', infinity = '1e999' }
 local QUOTE_ESCAPES = { ['\\"'] = '\\u0022', ['\\\\'] = '\\u005c' }
 
-local fail, type, gsub, number_type = convert.fail, type, string.gsub, math.type
-
-local settings -- of the library that is encoding
+local fail, results_of, type, gsub, min = convert.fail, convert.results_of, type, string.gsub, math.min
 
 local function with_setting(former, name, value)
   local changed = {}
@@ -36,92 +24,33 @@ local function with_setting(former, name, value)
   return changed
 end
 
-local function number_text(number)
-  if number_type(number) == 'integer' then
-    return tostring(number)
-  end
-  local is_finite = number > -math.huge and number < math.huge
-  if not is_finite and not settings.encode_invalid_numbers then
-    fail('Cannot serialise number: must not be NaN or Inf')
-  end
-  return string.format('%.' .. settings.encode_number_precision .. 'g', number)
+local function escape_of(character)
+  return string.format('\\u%04x', string.byte(character))
 end
 
--- Returns the length of a table as an array; nil if it is an object. An empty table is an object.
-local function array_length(values)
-  local highest, count = convert.measure_list(values)
-  if not highest or highest == 0 then
-    return nil
-  elseif highest <= MAX_SAFE_SPARSE_LENGTH or highest <= count * MAX_SPARSE_RATIO then
-    return highest
-  elseif not settings.encode_sparse_array then
-    fail('Cannot serialise table: excessively sparse array')
-  end
-end
-
-local function key_text(key)
-  if type(key) == 'string' then
-    return (gsub(key, ESCAPED_BYTES, ESCAPES))
-  elseif type(key) ~= 'number' then
-    fail('Cannot serialise %s: table key must be a number or string', type(key))
-  end
-  return number_text(key)
-end
-
-local function encode(value, depth)
-  local kind = type(value)
-  if kind == 'string' then
-    return '"' .. gsub(value, ESCAPED_BYTES, ESCAPES) .. '"'
-  elseif kind == 'number' then
-    return number_text(value)
-  elseif kind == 'boolean' then
-    return value and 'true' or 'false'
-  elseif value == nil or value == json_null then
-    return 'null'
-  elseif kind ~= 'table' then
-    fail('Cannot serialise %s: type not supported', kind)
-  elseif depth > settings.encode_max_depth then
-    fail('Cannot serialise, excessive nesting (%d)', depth)
-  end
-
-  local parts = {}
-  local length = array_length(value)
-  if length then
-    for i = 1, length do
-      parts[i] = encode(value[i], depth + 1)
-    end
-    return '[' .. table.concat(parts, ',') .. ']'
-  end
-
-  local keys = convert.sorted_keys(value)
-  for i = 1, #keys do
-    parts[i] = '"' .. key_text(keys[i]) .. '":' .. encode(value[keys[i]], depth + 1)
-  end
-  return '{' .. table.concat(parts, ',') .. '}'
-end
-
-local function number_of_word(word)
-  return NUMBER_WORDS[string.lower(word)]
+local function number_of_word(sign, word)
+  local number = NUMBER_WORDS[string.lower(word)]
+  return number and (number == NUMBER_WORDS.nan and number or sign .. number)
 end
 
 -- Rewrites two things that Redis accepts, but JSON does not: words for numbers, and control characters in strings.
 local function to_strict_json(text)
   text = gsub(text, '\\["\\]', QUOTE_ESCAPES) -- now each quote begins or ends a string
   return (gsub(text, '([^"]*)("?[^"]*"?)', function(unquoted, quoted)
-    return gsub(unquoted, '%a+', number_of_word) .. gsub(quoted, '[\1-\31]', ESCAPES)
+    return gsub(unquoted, '(%-?)(%a+)', number_of_word) .. gsub(quoted, '[\1-\31]', escape_of)
   end))
 end
 
 local function decode(text, max_depth)
-  local value, has_failed = decode_json(text, max_depth)
-  if has_failed then
+  local problem, value = decode_json(text, max_depth)
+  if problem then
     local strict = to_strict_json(text)
     if strict ~= text then
-      value, has_failed = decode_json(strict, max_depth)
+      problem, value = decode_json(strict, max_depth)
     end
   end
-  if has_failed then
-    fail('Expected valid JSON: %s', value)
+  if problem then
+    fail('Expected valid JSON: %s', problem)
   end
   return value
 end
@@ -142,12 +71,14 @@ local function new_library()
   end
 
   function cjson.encode(value)
-    settings = own
-    return encode(value, 1)
+    return results_of(encode_json(
+      value, min(own.encode_max_depth, MAX_DEPTH), own.encode_invalid_numbers, own.encode_sparse_array,
+      string.format, own.encode_number_precision
+    ))
   end
 
   function cjson.decode(text)
-    return decode(convert.text(text), math.max(1, math.min(own.decode_max_depth, DEFAULT_SETTINGS.decode_max_depth)))
+    return decode(convert.text(text), math.max(1, min(own.decode_max_depth, MAX_DEPTH)))
   end
 
   function cjson.new()

@@ -13,6 +13,14 @@ function convert.fail(form, ...)
   error(string.format(form, ...), 0)
 end
 
+-- Returns the results of a function of LuaSandbox.cs, or raises its error.
+function convert.results_of(problem, ...)
+  if problem then
+    error(problem, 0)
+  end
+  return ...
+end
+
 function convert.normalize_number(number)
   if number >= -MAX_EXACT_INTEGER and number <= MAX_EXACT_INTEGER then
     return number // 1 == number and number // 1 | 0 or number
@@ -73,41 +81,8 @@ function convert.text(value)
   return convert.to_text(value)
 end
 
--- Returns the highest key of a table and the number of its keys; nil unless all keys are positive integers.
-function convert.measure_list(values)
-  local highest, count = 0, 0
-  for key in next, values do
-    if number_type(key) ~= 'integer' or key < 1 then
-      return nil
-    end
-    if key > highest then
-      highest = key
-    end
-    count = count + 1
-  end
-  return highest, count
-end
-
 function convert.is_less(a, b)
   return a < b
-end
-
-local function is_less_as_text(key, other)
-  return tostring(key) < tostring(other)
-end
-
--- The order of pairs() differs between interpreters. Encoders sort the keys, so that a table has the same encoding
--- after a failover. Otherwise a script could not remove the member that it has added to a set.
-function convert.sorted_keys(values)
-  local keys, is_less = {}, convert.is_less
-  for key in next, values do
-    keys[#keys + 1] = key
-    if type(key) ~= 'string' then
-      is_less = is_less_as_text
-    end
-  end
-  table.sort(keys, is_less)
-  return keys
 end
 
 return convert

@@ -1,10 +1,13 @@
 -- string.find, match, gmatch and gsub. Nothing can interrupt Lua's own matcher, and it can take exponential time.
--- This one backtracks in Lua, so each step counts toward the script's time. Lua's matcher does only linear work.
+-- This one backtracks in Lua, so each step counts toward the script's time. Lua's matcher gets only work with a
+-- known bound.
 local patterns = {}
 
 local MAX_PATTERN_BYTES = 64 << 10
 local MAX_CAPTURES = 32
 local MAX_NATIVE_STEPS = 4 << 20 -- bytes of the text times bytes of the class; some 10 ms
+local MAX_NATIVE_SEARCH_STEPS = 1 << 20 -- in the worst case of a whole search
+local MAX_NATIVE_ITEMS = 64 -- Lua's matcher refuses to recurse deeply
 local FIRST_WINDOW_BYTES = 32
 local MAX_NATIVE_NEEDLE_BYTES = 64
 local REPETITIONS = { ['*'] = true, ['+'] = true, ['-'] = true, ['?'] = true }
@@ -73,13 +76,16 @@ local function read_item(pattern, at, program, open)
   return item, after
 end
 
+local function is_required(item)
+  return item.class and (item.kind == 'native' or item.kind == '+')
+end
+
 -- Returns a pattern for a run of the bytes with which no match can begin; nil if there is no such pattern.
 local function skip_pattern_of(program)
   for _, item in ipairs(program) do
     if not item.capture then
       local class = item.class
-      local is_required = item.kind == 'native' or item.kind == '+'
-      if not class or not is_required or class == '.' or sub(class, 1, 2) == '[^' then
+      if not is_required(item) or class == '.' or sub(class, 1, 2) == '[^' then
         return nil
       end
       return '^[^' .. (sub(class, 1, 1) == '[' and sub(class, 2, -2) or class) .. ']*'
@@ -87,6 +93,36 @@ local function skip_pattern_of(program)
       return nil
     end
   end
+end
+
+-- Returns the length of the longest text that Lua's matcher may search as a whole; -1 if there is none. It tries each
+-- start, and each length of each repetition. A greedy repetition at the end of the pattern is never tried again.
+local function max_native_text_bytes_of(program, pattern)
+  if #program > MAX_NATIVE_ITEMS then
+    return -1
+  end
+
+  local degree, is_at_end = 1, true
+  for index = #program, 1, -1 do
+    local item = program[index]
+    local kind = item.kind
+    if kind == 'reference' or (kind == 'native' and not item.class) then
+      return -1
+    elseif REPETITIONS[kind] and not is_at_end then
+      degree = degree + 1
+    end
+    is_at_end = is_at_end and item.capture ~= nil
+  end
+  return math.floor((MAX_NATIVE_SEARCH_STEPS / (#pattern + 1)) ^ (1 / degree)) - 1
+end
+
+local function may_match_nothing(program)
+  for _, item in ipairs(program) do
+    if is_required(item) then
+      return false
+    end
+  end
+  return true
 end
 
 local programs = setmetatable({}, { __mode = 'v' }) -- by pattern, until the next garbage collection
@@ -113,6 +149,8 @@ local function compile(pattern)
     fail('too many captures')
   end
   program.skip_pattern = not program.is_anchored and skip_pattern_of(program)
+  program.max_native_text_bytes = max_native_text_bytes_of(program, pattern)
+  program.may_match_nothing = may_match_nothing(program)
   programs[pattern] = program
   return program
 end
@@ -252,6 +290,9 @@ function patterns.find(text, pattern, position, is_plain)
     return find_plain(text, pattern, start_of(text, position))
   end
   local program = compile(pattern)
+  if #text <= program.max_native_text_bytes then
+    return find(text, pattern, start_of(text, position))
+  end
   local bounds = search(text, program, start_of(text, position))
   if not bounds then
     return nil
@@ -260,8 +301,11 @@ function patterns.find(text, pattern, position, is_plain)
 end
 
 function patterns.match(text, pattern, position)
-  text = text_of(text)
-  local program = compile(text_of(pattern))
+  text, pattern = text_of(text), text_of(pattern)
+  local program = compile(pattern)
+  if #text <= program.max_native_text_bytes then
+    return string.match(text, pattern, start_of(text, position))
+  end
   local bounds = search(text, program, start_of(text, position))
   if not bounds then
     return nil
@@ -272,6 +316,12 @@ end
 function patterns.gmatch(text, pattern)
   text, pattern = text_of(text), text_of(pattern)
   local program = compile(sub(pattern, 1, 1) == '^' and '%' .. pattern or pattern) -- here, ^ is no anchor
+
+  -- Unlike Lua 5.1, Lua 5.4 skips an empty match at the end of another match.
+  if #text <= program.max_native_text_bytes and not program.may_match_nothing then
+    return string.gmatch(text, pattern)
+  end
+
   local at = 1
   return function()
     local bounds = search(text, program, at)

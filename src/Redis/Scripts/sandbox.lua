@@ -54,7 +54,7 @@ local redis = {
 }
 
 function redis.call(...)
-  local reply, has_failed = execute(protocol, ...)
+  local _, reply, has_failed = execute(protocol, ...)
   if has_failed then
     error(reply)
   end
@@ -62,7 +62,8 @@ function redis.call(...)
 end
 
 function redis.pcall(...)
-  return (execute(protocol, ...))
+  local _, reply = execute(protocol, ...)
+  return reply
 end
 
 function redis.setresp(version)
@@ -76,7 +77,7 @@ function redis.sha1hex(...)
   if select('#', ...) ~= 1 then
     fail('wrong number of arguments')
   end
-  return (sha1hex(convert.text(... or '')))
+  return convert.results_of(sha1hex(convert.text(... or '')))
 end
 
 function redis.status_reply(text)

@@ -35,6 +35,7 @@ internal static class HostileScripts
         ($"{Long}return #({string.Join("..", Enumerable.Repeat("s", 150))})", Either),
         ($"{Long}return #s:sub(1, 1000):gsub('', function() return s end)", Either),
         ("return ('a'):rep(60):find(('a*'):rep(20) .. 'b')", Time),
+        ("local s = ('a'):rep(45) while true do s:find('a*a*b') end", Time),
         ("return ('a'):rep(40):match(('a?'):rep(40) .. ('a'):rep(40))", Time),
         ($"{Long}return (s .. s):find(s .. 'y', 1, true)", Either),
         ($"{Long}return s:find('[' .. ('y'):rep(6e4) .. 'x]*z')", Time),
