@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -10,6 +9,7 @@ using Diststore.Core.Replication.Primary.Evaluation;
 using Diststore.Core.Replication.Primary.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
+using Diststore.Redis.Types;
 using Diststore.Server.Http.Responses;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -45,6 +45,89 @@ public sealed class BatchTests
         Assert.Equal(_batch.Length, _batch.DistinctBy(static entry => entry.Key).Count());
         Assert.All(pipelines, pipeline =>
             Assert.Equal(_entries["list"].Version, pipeline.Evaluation!.Pipelines![0].Versions[0].Version)
+        );
+    }
+
+    [Fact]
+    public void A_pipeline_copies_a_long_string_once_and_writes_it_once()
+    {
+        const int Bytes = Command.MaxBytes;
+        Ask($"SETBIT bits {(8 * Bytes) - 1} 1");
+        string[] commands = [.. Enumerable.Range(0, 100).Select(static bit => $"SETBIT bits {bit} 1")];
+        CommandRequest pipeline = Pipeline([.. commands, "SET other x"]) with { MaxBytes = Bytes };
+        long before = GC.GetAllocatedBytesForCurrentThread();
+
+        PipelineResult result = Evaluate(pipeline)[0].Evaluation!.Pipelines![0];
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, Bytes, 2 * Bytes);
+        Assert.Equal(commands.Length, result.Results.Length); // the batch has no room for another key
+        Assert.Equal(101, _entries["bits"].Value!.Sum(static bits => byte.PopCount(bits)));
+    }
+
+    [Theory]
+    [InlineData("COPY bits other", "GET other", "$2 ab")]
+    [InlineData("SORT list BY nosort GET bits# GET bit* STORE other", "LINDEX other 1", "$2 ab")]
+    [InlineData("PERSIST bits", "GET bits", "$2 xb")]
+    public void A_change_in_place_changes_no_other_key(string share, string read, string expected)
+    {
+        Ask("RPUSH list s");
+
+        WaitingWrite write = Evaluate(Pipeline("SETRANGE bits 0 ab", share, "SETRANGE bits 0 x", read))[0];
+
+        Assert.Equal(expected, write.Evaluation!.Pipelines![0].Results[^1].Text());
+    }
+
+    [Fact]
+    public void A_stopped_script_reverts_its_changes_in_place()
+    {
+        const string Script = "redis.call('setrange','bits',0,'x');redis.call('setbit','bits',9,0);('x'):rep(1e9)";
+
+        Evaluate(Pipeline("SETRANGE bits 0 ab"), Pipeline($"EVAL {Script} 0"), Pipeline("SETRANGE bits 1 c"));
+
+        Assert.Equal("$2 ac", Ask("GET bits"));
+    }
+
+    [Fact]
+    public void A_value_that_the_batch_has_taken_never_changes()
+    {
+        var keys = new KeySpace(new() { ["bits"] = default }, default, _time, new Random(1));
+        keys.Overwrite("bits", offset: 0, [1]);
+        Entry taken = keys.Commit()[0];
+
+        keys.Overwrite("bits", offset: 0, [2]);
+
+        Assert.Equal([1], taken.Value!);
+    }
+
+    [Fact]
+    public void A_long_leaf_keeps_its_encoding_through_many_changes()
+    {
+        var engine = new CommandEngine();
+        var keys = new KeySpace(new() { ["hash"] = default }, default, _time, new Random(1));
+        var random = new Random(1);
+        Dictionary<string, string> expected = [];
+        for (int i = 0; i < 2000; i++)
+        {
+            string field = $"f{random.Next(300)}";
+            expected[field] = new string('v', random.Next(1, 200)); // lengths of one and of two bytes
+            bool deletes = random.Next(4) == 0 && expected.Remove(field);
+            string command = deletes ? $"HDEL hash {field}" : $"HSET hash {field} {expected[field]}";
+            engine.Execute(TestCommands.Parse(command), keys);
+
+            RootPage stored = CollectionValues.ReadTrees(ValueKind.Hash, keys.ValueOf("hash") ?? [0, 0, 0, 0])[0];
+            Assert.Equal(
+                expected.Values.Sum(static value => value.Length),
+                stored.Page.Items.Sum(static item => item.Value.Length)
+            );
+        }
+
+        keys.Parsed.Clear();
+        Assert.All(expected, pair =>
+            Assert.EndsWith(
+                $" {pair.Value}",
+                engine.Execute(TestCommands.Parse($"HGET hash {pair.Key}"), keys).Text(),
+                StringComparison.Ordinal
+            )
         );
     }
 

@@ -204,6 +204,32 @@ public sealed class ComparisonTests
         Assert.InRange(ourValue.Length, 0, theirValue.Length);
     }
 
+    // These commands work on whole words, and on single bytes or bits around them.
+    [SkippableFact]
+    public async Task Bit_operations_on_strings_of_many_words_get_the_replies_of_Redis()
+    {
+        Skip.If(RealRedis.Missing is not null, RealRedis.Missing);
+        using RealRedis redis = await RealRedis.StartAsync();
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        using Wire ours = await server.ConnectAsync();
+        using Wire theirs = await Wire.ConnectAsync(redis.Port);
+        var random = new Random(1);
+        string Text() => random.GetString("aZ0_mq7", length: random.Next(1, 60));
+        string[] operations = ["AND r a b", "OR r a b", "XOR r a b", "NOT r a"];
+        for (int i = 0; i < 100; i++)
+        {
+            string[] commands =
+            [
+                $"MSET a {Text()} b {Text()}",
+                $"BITOP {operations[i % operations.Length]}",
+                "GET r",
+                $"BITCOUNT r {random.Next(30)} {random.Next(60)}",
+                $"BITCOUNT r {random.Next(200)} {random.Next(400)} BIT",
+            ];
+            Assert.Equal(await theirs.SendAsync(commands), await ours.SendAsync(commands));
+        }
+    }
+
     // Sorts the innermost array of a reply.
     private static string Sort(string reply, int groupSize)
     {

@@ -18,6 +18,9 @@ internal enum CommandFlags
     /// <summary>It can store more data, so it is refused at the quota (Redis: <c>denyoom</c>).</summary>
     Grows = 4,
 
+    /// <summary>It reads a value, and its reply can be much shorter. So a strong read runs at the primary.</summary>
+    ReadsPart = 8 | ReadsValues,
+
     /// <summary>It can take long, read pages or use random numbers.</summary>
     Slow = 16,
 

@@ -78,6 +78,16 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
         return !exists;
     }
 
+    /// <summary>Gives an empty table its fields, whose names must differ.</summary>
+    public void Fill(IEnumerable<Field> fields)
+    {
+        tree.Root.HashSeed = collection.Keys.Random.NextInt64();
+        List<Item> items = [.. fields.Select(field => new Item(KeyOf(field.Name.Span), field.Value))];
+        bool staysUnsorted =
+            items.Count <= MaxUnsortedFields && items.Sum(static item => (long)item.SizeBytes) <= tree.FreeBytesOfLeaf;
+        tree.Fill(items, sorts: !staysUnsorted);
+    }
+
     /// <summary>Adds a field unless it exists. Returns true if the field is new.</summary>
     public bool TryAdd(ReadOnlySpan<byte> name, ReadOnlyMemory<byte> value = default) =>
         !Contains(name) && Set(name, value);

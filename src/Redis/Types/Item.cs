@@ -7,4 +7,10 @@ internal readonly record struct Item(ReadOnlyMemory<byte> Key, ReadOnlyMemory<by
 {
     /// <summary>The approximate size in a page, in bytes.</summary>
     public int SizeBytes => 2 + Key.Length + Value.Length;
+
+    public void Write(PageWriter writer)
+    {
+        writer.Bytes(Key.Span);
+        writer.Bytes(Value.Span);
+    }
 }

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Diststore.Redis.Types;
 
 /// <summary>
@@ -13,8 +15,15 @@ internal sealed class Page(int height)
     // The approximate size of a child in an inner page, without its first key.
     private const int ChildBytes = 32;
 
+    // From this number of items on, encoding them all costs much more than copying their encoding.
+    private const int MinItemsToKeepEncoding = 64;
+
     private List<Item>? _items;
     private List<Page>? _children;
+
+    // The encoding of the items of a long leaf, once it was written. Splice keeps it up to date. Otherwise a script that
+    // changes an inline hash again and again would encode all its fields each time.
+    private List<byte>? _encodedItems;
 
     public int Height => height;
 
@@ -86,7 +95,11 @@ internal sealed class Page(int height)
     }
 
     /// <summary>Frees the memory of a leaf that has not changed.</summary>
-    public void Unload() => _items = null;
+    public void Unload()
+    {
+        _items = null;
+        _encodedItems = null;
+    }
 
     /// <summary>Writes the content. Each child must have its number.</summary>
     public void Write(PageWriter writer)
@@ -94,12 +107,7 @@ internal sealed class Page(int height)
         if (IsLeaf)
         {
             writer.WriteVarint(Items.Count);
-            foreach (Item item in Items)
-            {
-                writer.Bytes(item.Key.Span);
-                writer.Bytes(item.Value.Span);
-            }
-
+            WriteItems(writer);
             return;
         }
 
@@ -113,11 +121,10 @@ internal sealed class Page(int height)
         }
     }
 
-    /// <summary>
-    /// Replaces some items of a leaf by at most one item. The cost does not grow with the leaf's size.
-    /// </summary>
+    /// <summary>Replaces some items of a leaf by at most one item.</summary>
     public void Splice(int index, int removeCount, Item? inserted)
     {
+        SpliceEncoding(index, removeCount, inserted);
         for (int i = index; i < index + removeCount; i++)
         {
             SizeBytes -= Items[i].SizeBytes;
@@ -138,10 +145,60 @@ internal sealed class Page(int height)
     public void OnChanged()
     {
         IsChanged = true;
+        _encodedItems = null;
         Summarize();
     }
 
     public void OnSaved() => IsChanged = false;
+
+    private static int EncodedSizeOf(ReadOnlySpan<Item> items)
+    {
+        int bytes = 0;
+        foreach (ref readonly Item item in items)
+        {
+            bytes += PageWriter.SizeOfBytes(item.Key.Length) + PageWriter.SizeOfBytes(item.Value.Length);
+        }
+
+        return bytes;
+    }
+
+    private void WriteItems(PageWriter writer)
+    {
+        if (_encodedItems is not null)
+        {
+            writer.Raw(CollectionsMarshal.AsSpan(_encodedItems));
+            return;
+        }
+
+        int start = writer.Written.Length;
+        foreach (Item item in Items)
+        {
+            item.Write(writer);
+        }
+
+        if (Items.Count >= MinItemsToKeepEncoding)
+        {
+            _encodedItems = [.. writer.Written[start..]];
+        }
+    }
+
+    private void SpliceEncoding(int index, int removeCount, Item? inserted)
+    {
+        if (_encodedItems is null)
+        {
+            return;
+        }
+
+        ReadOnlySpan<Item> items = CollectionsMarshal.AsSpan(Items);
+        int offset = EncodedSizeOf(items[..index]);
+        _encodedItems.RemoveRange(offset, EncodedSizeOf(items.Slice(index, removeCount)));
+        if (inserted is { } item)
+        {
+            var writer = new PageWriter();
+            item.Write(writer);
+            _encodedItems.InsertRange(offset, writer.Finish().AsSpan());
+        }
+    }
 
     private Page ReadChild(PageReader reader) =>
         new(height - 1)

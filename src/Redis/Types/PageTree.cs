@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using Diststore.Core.Model.Commands;
 
 namespace Diststore.Redis.Types;
@@ -120,6 +121,21 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
     {
         MarkChanged();
         Put(root.Page, rank, item, removeCount: 0);
+        AdjustHeight();
+    }
+
+    /// <summary>Gives an empty tree its items. That is much faster than inserting each.</summary>
+    /// <param name="items">The items. The tree keeps the list.</param>
+    /// <param name="sorts">True to sort them by their keys.</param>
+    public void Fill(List<Item> items, bool sorts)
+    {
+        if (sorts)
+        {
+            Sort(items);
+        }
+
+        MarkChanged();
+        root.Page = Page.Of(items);
         AdjustHeight();
     }
 
@@ -246,6 +262,24 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         }
 
         return pages.Load(page).Items[0].Key.Span.SequenceCompareTo(key);
+    }
+
+    private void Sort(List<Item> items)
+    {
+        try
+        {
+            items.Sort(
+                (left, right) =>
+                {
+                    pages.CountWork(left.Key.Length);
+                    return left.Key.Span.SequenceCompareTo(right.Key.Span);
+                }
+            );
+        }
+        catch (InvalidOperationException wrapped) when (wrapped.InnerException is { } limit)
+        {
+            ExceptionDispatchInfo.Throw(limit);
+        }
     }
 
     private Page FindLeaf(long rank, out int index)

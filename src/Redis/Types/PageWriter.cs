@@ -1,3 +1,5 @@
+using System.Numerics;
+
 namespace Diststore.Redis.Types;
 
 /// <summary>
@@ -20,6 +22,12 @@ internal sealed class PageWriter
         _spareBuffer = null;
     }
 
+    public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, _length);
+
+    /// <summary>Returns the size of what <see cref="Bytes"/> writes for so many bytes.</summary>
+    public static int SizeOfBytes(int length) =>
+        length < 0x80 ? length + 1 : length + 1 + (BitOperations.Log2((uint)length) / 7);
+
     public void WriteVarint(long number)
     {
         Reserve(MaxNumberBytes);
@@ -37,6 +45,12 @@ internal sealed class PageWriter
     public void Bytes(ReadOnlySpan<byte> bytes)
     {
         WriteVarint(bytes.Length);
+        Raw(bytes);
+    }
+
+    /// <summary>Writes bytes without their length.</summary>
+    public void Raw(ReadOnlySpan<byte> bytes)
+    {
         Reserve(bytes.Length);
         bytes.CopyTo(_buffer.AsSpan(_length));
         _length += bytes.Length;

@@ -67,6 +67,14 @@ internal sealed class SortedSet(Collection collection)
         Index.Set(name, key.AsMemory(0, ScoreBytes));
     }
 
+    /// <summary>Gives an empty set its members, whose names must differ. No score may be NaN.</summary>
+    public void Fill(IEnumerable<Member> members)
+    {
+        List<Item> items = [.. members.Select(ItemOf)];
+        Index.Fill(items.Select(static item => new Field(item.Key[ScoreBytes..], item.Key[..ScoreBytes])));
+        Members.Fill(items, sorts: true);
+    }
+
     /// <summary>Adds an item of the first tree, unless the set has its member.</summary>
     public void AddIfAbsent(Item item)
     {
@@ -122,6 +130,9 @@ internal sealed class SortedSet(Collection collection)
     private static Member MemberOf(Item item) => new(item.Key[ScoreBytes..], CollectionValues.ReadScore(item.Key.Span));
 
     private static Member MemberOf(Field item) => new(item.Name, CollectionValues.ReadScore(item.Value.Span));
+
+    private static Item ItemOf(Member member) =>
+        new(KeyOf(CollectionValues.SortableBitsOf(member.Score), member.Name.Span), Value: default);
 
     private static byte[] KeyOf(ulong order, ReadOnlySpan<byte> name)
     {

@@ -40,6 +40,7 @@ public sealed class KeySpace
     // The keys of Stored and _changed. Null until the first scan, because no other method needs their order.
     private SortedSet<string>? _sortedKeys;
 
+    private PrivateValues? _privateValues; // null until the first Overwrite
     private int _savepointCount;
     private int _commandNumber;
     private int _idCount;
@@ -153,9 +154,28 @@ public sealed class KeySpace
     {
         byte[]? value = StateOf(key, needsValue: true).Value;
         int bytes = value?.Length ?? 0;
+        if (value is not null)
+        {
+            _privateValues?.Share(value);
+        }
+
         UsedBytes += bytes / CopyCostDivisor;
         CountWork(LookupWork + bytes);
         return value;
+    }
+
+    /// <summary>
+    /// Returns a part of the value of a key, as far as the value reaches. Only that part counts as work. It is valid
+    /// until the next change.
+    /// </summary>
+    public ReadOnlySpan<byte> PartOf(string key, long offset, int length)
+    {
+        ReadOnlySpan<byte> value = StateOf(key, needsValue: true).Value;
+        ReadOnlySpan<byte> rest = value[(int)Math.Min(offset, value.Length)..];
+        ReadOnlySpan<byte> part = rest[..Math.Min(length, rest.Length)];
+        UsedBytes += part.Length / CopyCostDivisor;
+        CountWork(LookupWork + part.Length);
+        return part;
     }
 
     /// <summary>Returns the next existing keys with a prefix, in order, including the changes of the batch.</summary>
@@ -204,6 +224,30 @@ public sealed class KeySpace
     /// <summary>Stores a value, which must not change afterwards.</summary>
     public void Put(string key, byte[] value, ValueFormat format = default, DateTimeOffset? expiresAt = null) =>
         Set(new Entry(key, value, format, PendingVersion, expiresAt));
+
+    /// <summary>
+    /// Replaces a part of a value, and keeps its format and its expiry. Zeros extend a value that is too short or
+    /// missing. Short changes that follow each other copy the value only once.
+    /// </summary>
+    public void Overwrite(string key, int offset, ReadOnlySpan<byte> bytes)
+    {
+        KeyState state = StateOf(key, needsValue: true);
+        byte[] value = state.Value ?? [];
+        _privateValues ??= new PrivateValues();
+        if (_privateValues.TryOverwrite(value, offset, bytes))
+        {
+            ChangedKeys?.Add(key);
+            AddWrite(PrivateValues.ChangeOverheadBytes + bytes.Length);
+            return;
+        }
+
+        byte[] copy = new byte[Math.Max(value.Length, offset + bytes.Length)];
+        CountWork(copy.Length);
+        value.CopyTo(copy, 0);
+        bytes.CopyTo(copy.AsSpan(offset));
+        Put(key, copy, state.Live?.Format ?? default, state.Live?.ExpiresAt);
+        _privateValues.Add(copy);
+    }
 
     /// <summary>Stores a deferred task, which is due after a delay. Replaces a task of the same kind and id.</summary>
     public void Defer(DeferredTask task, TimeSpan delay = default) =>
@@ -336,7 +380,8 @@ public sealed class KeySpace
             NewTrees.Count,
             Messages.Count,
             Events.Count,
-            ExpiredKeys.Count
+            ExpiredKeys.Count,
+            _privateValues?.ChangeCount ?? 0
         );
     }
 
@@ -368,6 +413,7 @@ public sealed class KeySpace
         }
 
         Counters counters = savepoint.Counters;
+        _privateValues?.RollBack(counters.ChangesInPlace);
         WriteCount = counters.Writes;
         _writtenBytes = counters.WrittenBytes;
         NewTrees.RemoveRange(counters.Trees, NewTrees.Count - counters.Trees);
@@ -389,6 +435,7 @@ public sealed class KeySpace
         _readBytes = 0;
         _writtenBytes = 0;
         _changedBeforeCommand = _changed.Count;
+        _privateValues?.Commit();
         Clock.Restart(isWallTime: Limits.IsLarge);
     }
 
@@ -404,6 +451,7 @@ public sealed class KeySpace
         }
 
         _changed.Clear();
+        _privateValues?.ShareAll();
     }
 
     /// <summary>Returns the newest state of a key. Checks neither work nor time.</summary>
@@ -474,6 +522,10 @@ public sealed class KeySpace
         }
 
         _changed[entry.Key] = new Change(entry, _commandNumber);
+        if (wasChanged && former.Entry.Value is { } replaced)
+        {
+            _privateValues?.Share(replaced); // otherwise all replaced values would stay in memory
+        }
 
         // An entry that is overwritten within the batch never reaches the disk.
         int overwrittenBytes = wasChanged ? former.Entry.SizeBytes : 0;
@@ -515,7 +567,8 @@ public sealed class KeySpace
         int Trees,
         int Messages,
         int Events,
-        int ExpiredKeys
+        int ExpiredKeys,
+        int ChangesInPlace
     );
 
     // All that a rollback needs.

@@ -15,8 +15,22 @@ internal enum SetOperation
 /// </summary>
 internal sealed class SetAlgebra
 {
+    // The seed of HashCode is random, so a client cannot choose members that collide.
+    private static readonly EqualityComparer<ReadOnlyMemory<byte>> ByBytes = EqualityComparer<
+        ReadOnlyMemory<byte>
+    >.Create(
+        static (left, right) => left.Span.SequenceEqual(right.Span),
+        static bytes =>
+        {
+            var hash = default(HashCode);
+            hash.AddBytes(bytes.Span);
+            return hash.ToHashCode();
+        }
+    );
+
     private readonly CommandContext _context;
     private readonly Input[] _inputs;
+    private Func<double, double, double> _aggregate = Sum; // combines two scores of one member
 
     /// <summary>Opens the inputs, and so checks their types.</summary>
     public SetAlgebra(CommandContext context)
@@ -28,9 +42,6 @@ internal sealed class SetAlgebra
         Dictionary<string, Input> opened = keys.Distinct().ToDictionary(key => key, Open);
         _inputs = Array.ConvertAll(keys, key => opened[key]);
     }
-
-    /// <summary>Combines two scores of one member.</summary>
-    public Func<double, double, double> Aggregate { get; private set; } = Sum;
 
     /// <summary>Returns the keys of the inputs. A command with STORE has its target before them.</summary>
     public static string[] KeysOf(CommandContext context) =>
@@ -63,7 +74,7 @@ internal sealed class SetAlgebra
 
     /// <summary>Reads the argument of the option AGGREGATE.</summary>
     public void ReadAggregate(int index) =>
-        Aggregate = _context.OptionAt(index) switch
+        _aggregate = _context.OptionAt(index) switch
         {
             "SUM" => Sum,
             "MIN" => double.MinNumber,
@@ -71,14 +82,14 @@ internal sealed class SetAlgebra
             _ => throw new CommandException(Errors.Syntax),
         };
 
-    /// <summary>Returns the result's members. A union repeats a member for each input that has it.</summary>
+    /// <summary>Returns the result's members, each once.</summary>
     public IEnumerable<Member> Apply(SetOperation operation)
     {
         // The order is that of Redis, so sums are rounded in the same way.
         Input[] smallestFirst = [.. _inputs.OrderBy(static input => input.Count)];
         return operation switch
         {
-            SetOperation.Union => smallestFirst.SelectMany(static input => input.Members.Select(input.Weigh)),
+            SetOperation.Union => Unite(smallestFirst),
             SetOperation.Intersection => Intersect(smallestFirst[0], smallestFirst[1..]),
             _ => _inputs[0].Members.Where(member => _inputs.Skip(1).All(other => other.ScoreOf(member.Name) is null)),
         };
@@ -91,6 +102,26 @@ internal sealed class SetAlgebra
     // The sum of both infinities is 0 in Redis, and so is 0 times infinity.
     private static double ZeroIfNaN(double score) => double.IsNaN(score) ? 0 : score;
 
+    private List<Member> Unite(Input[] inputs)
+    {
+        List<Member> union = [];
+        Dictionary<ReadOnlyMemory<byte>, int> positions = new(ByBytes);
+        foreach (Member member in inputs.SelectMany(static input => input.Members.Select(input.Weigh)))
+        {
+            if (positions.TryAdd(member.Name, union.Count))
+            {
+                union.Add(member);
+            }
+            else
+            {
+                int position = positions[member.Name];
+                union[position] = member with { Score = _aggregate(union[position].Score, member.Score) };
+            }
+        }
+
+        return union;
+    }
+
     private IEnumerable<Member> Intersect(Input smallest, Input[] others)
     {
         foreach (Member member in smallest.Members)
@@ -99,7 +130,7 @@ internal sealed class SetAlgebra
             int found = 0;
             while (found < others.Length && others[found].ScoreOf(member.Name) is { } score)
             {
-                total = Aggregate(total, score * others[found].Weight);
+                total = _aggregate(total, score * others[found].Weight);
                 found++;
             }
 

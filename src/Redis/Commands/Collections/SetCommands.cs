@@ -100,17 +100,13 @@ internal static class SetCommands
         }
     }
 
-    // The result is a new set in memory, which drops duplicates. Only the commands with STORE save it.
+    // The result is a new set in memory. Only the commands with STORE save it.
     private static void Combine(CommandContext context, SetOperation operation)
     {
         var inputs = new SetAlgebra(context);
         Collection result = context.Create();
         var members = new FieldTable(result);
-        foreach (Member member in inputs.Apply(operation))
-        {
-            members.TryAdd(member.Name.Span);
-        }
-
+        members.Fill(inputs.Apply(operation).Select(static member => new Field(member.Name, Value: default)));
         if (context.Spec.MayWrite)
         {
             Store(context, result, context.Spec.Name);

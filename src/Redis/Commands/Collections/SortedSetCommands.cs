@@ -279,12 +279,7 @@ internal static class SortedSetCommands
 
         Collection result = context.Create();
         var set = new SortedSet(result);
-        foreach (Member member in inputs.Apply(operation))
-        {
-            double? total = set.ScoreOf(member.Name.Span);
-            set.Set(member.Name.Span, total is null ? member.Score : inputs.Aggregate(total.Value, member.Score));
-        }
-
+        set.Fill(inputs.Apply(operation));
         if (context.Spec.MayWrite)
         {
             Store(context, result, context.Spec.Name);

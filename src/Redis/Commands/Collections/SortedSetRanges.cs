@@ -104,12 +104,7 @@ internal static class SortedSetRanges
     private static void Store(CommandContext context, IEnumerable<Member> members)
     {
         Collection target = context.Create();
-        var set = new SortedSet(target);
-        foreach (Member member in members)
-        {
-            set.Set(member.Name.Span, member.Score);
-        }
-
+        new SortedSet(target).Fill(members);
         CollectionCommands.Store(context, target, context.Spec.Name);
     }
 

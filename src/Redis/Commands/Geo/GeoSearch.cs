@@ -163,12 +163,10 @@ internal sealed class GeoSearch(CommandContext context)
     {
         string target = _isRadius ? context.SecondKey : context.Key;
         var result = new Collection(context.Keys, target, ValueKind.SortedSet, context.PageSplitBytes);
-        var set = new SortedSet(result);
-        foreach ((Member member, double distance) in matches)
-        {
-            set.Set(member.Name.Span, _options.Contains("STOREDIST") ? distance : member.Score);
-        }
-
+        bool storesDistance = _options.Contains("STOREDIST");
+        new SortedSet(result).Fill(
+            matches.Select(match => storesDistance ? match.Member with { Score = match.Distance } : match.Member)
+        );
         CollectionCommands.Store(context, result, _isRadius ? "georadiusstore" : "geosearchstore");
     }
 

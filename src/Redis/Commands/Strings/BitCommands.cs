@@ -1,6 +1,8 @@
 using System.Numerics;
+using System.Runtime.InteropServices;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
+using Diststore.Redis.Types;
 using static Diststore.Redis.Commands.CommandFlags;
 
 namespace Diststore.Redis.Commands.Strings;
@@ -16,17 +18,17 @@ internal static class BitCommands
 
     public static readonly DataCommandSpec[] Specs =
     [
-        new("getbit", 3, ReadsValues, GetBit),
+        new("getbit", 3, ReadsPart, GetBit),
         new("setbit", 4, Write | ReadsValues | Grows, SetBit),
-        new("bitcount", -2, ReadsValues, CountOnes),
-        new("bitpos", -3, ReadsValues, FindBit),
+        new("bitcount", -2, ReadsPart, CountOnes),
+        new("bitpos", -3, ReadsPart, FindBit),
         new("bitop", -4, Write | ReadsValues | Grows | Slow, Combine, new KeySpec(First: 2, KeySpec.ToEnd)),
         new("bitfield", -2, Write | ReadsValues | Grows, static context => EvaluateBitField(context, mayWrite: true)),
-        new("bitfield_ro", -2, ReadsValues, static context => EvaluateBitField(context, mayWrite: false)),
+        new("bitfield_ro", -2, ReadsPart, static context => EvaluateBitField(context, mayWrite: false)),
     ];
 
-    private static int BitAt(byte[] value, long offset) =>
-        offset / ByteBits < value.Length && (value[offset / ByteBits] & MaskOf(offset)) != 0 ? 1 : 0;
+    private static int BitAt(ReadOnlySpan<byte> value, long offset) =>
+        offset / ByteBits < value.Length && (value[(int)(offset / ByteBits)] & MaskOf(offset)) != 0 ? 1 : 0;
 
     private static int MaskOf(long offset) => 0x80 >> (int)(offset % ByteBits);
 
@@ -54,34 +56,21 @@ internal static class BitCommands
 
     private static void GetBit(CommandContext context)
     {
-        long offset = ReadOffset(context[2]);
-        context.Reply.Integer(BitAt(context.StringOf(context.Key) ?? [], offset));
+        var bit = new Field(ReadOffset(context[2]), Bits: 1, IsSigned: false);
+        context.Reply.Integer(bit.Read(context));
     }
 
     private static void SetBit(CommandContext context)
     {
         var bit = new Field(ReadOffset(context[2]), Bits: 1, IsSigned: false);
         CommandContext.Require(context[3] is [(byte)'0' or (byte)'1'], "ERR bit is not an integer or out of range");
-        byte[] former = context.StringOf(context.Key) ?? [];
-        byte[] value = StringCommands.CopyOf(context, former, bit.EndByte);
-        bit.WriteTo(value, context.IntegerAt(3));
-        if (UpdateIfChanged(context, former, value))
+        long former = bit.Read(context);
+        if (bit.Write(context, context.IntegerAt(3)))
         {
             context.NotifyString("setbit");
         }
 
-        context.Reply.Integer(bit.ReadFrom(former));
-    }
-
-    private static bool UpdateIfChanged(CommandContext context, byte[] former, byte[] value)
-    {
-        bool isChanged = !value.AsSpan().SequenceEqual(former);
-        if (isChanged)
-        {
-            StringCommands.Update(context, value);
-        }
-
-        return isChanged;
+        context.Reply.Integer(former);
     }
 
     // BITCOUNT key [start stop [BYTE|BIT]]
@@ -99,16 +88,32 @@ internal static class BitCommands
         int unitBits = ReadUnit(context, index: 4);
         RankRange units = StringCommands.RangeOf(start, stop, (long)value.Length * ByteBits / unitBits);
         var range = new RankRange(units.First * unitBits, units.Count * unitBits);
-        long count = 0;
-        long offset = range.First;
-        while (offset < range.End)
+
+        // The whole words in the middle, and the single bits before and after them.
+        long wordsBegin = Math.Min((range.First + WordBits - 1) / WordBits * WordBits, range.End);
+        long wordsEnd = Math.Max(range.End / WordBits * WordBits, wordsBegin);
+        ReadOnlySpan<byte> words = value.AsSpan(
+            (int)(wordsBegin / ByteBits),
+            (int)((wordsEnd - wordsBegin) / ByteBits)
+        );
+        long count = CountEachBit(value, range.First, wordsBegin) + CountEachBit(value, wordsEnd, range.End);
+        foreach (ulong word in MemoryMarshal.Cast<byte, ulong>(words))
         {
-            ulong? word = WordAt(value, offset, range);
-            count += word is null ? BitAt(value, offset) : BitOperations.PopCount(word.Value);
-            offset += word is null ? 1 : WordBits;
+            count += BitOperations.PopCount(word);
         }
 
         context.Reply.Integer(count);
+    }
+
+    private static long CountEachBit(byte[] value, long first, long end)
+    {
+        long count = 0;
+        for (long offset = first; offset < end; offset++)
+        {
+            count += BitAt(value, offset);
+        }
+
+        return count;
     }
 
     // BITPOS key bit [start [stop [BYTE|BIT]]]
@@ -147,31 +152,31 @@ internal static class BitCommands
     private static void Combine(CommandContext context)
     {
         string operation = context.OptionAt(1);
-        Func<int, int, int> combine = operation switch
-        {
-            "AND" => static (left, right) => left & right,
-            "OR" => static (left, right) => left | right,
-            "XOR" => static (left, right) => left ^ right,
-            "NOT" => static (_, right) => ~right,
-            _ => throw new CommandException(Errors.Syntax),
-        };
+        CommandContext.RequireSyntax(operation is "AND" or "OR" or "XOR" or "NOT");
         CommandContext.Require(
             operation != "NOT" || context.Count == 4,
             "ERR BITOP NOT must be called with a single source key."
         );
         byte[][] sources = [.. context.Command.Keys.Skip(1).Select(key => context.StringOf(key) ?? [])];
         byte[] result = new byte[sources.Max(static source => source.Length)];
-        if (operation == "AND")
+        if (operation is "AND" or "NOT")
         {
-            Array.Fill(result, byte.MaxValue);
+            Array.Fill(result, byte.MaxValue); // NOT is then an XOR
         }
 
         foreach (byte[] source in sources)
         {
             context.Keys.CountWork(result.Length);
-            for (int i = 0; i < result.Length; i++)
+            int wordBytes = source.Length / sizeof(ulong) * sizeof(ulong);
+            Combine(
+                operation,
+                MemoryMarshal.Cast<byte, ulong>(result.AsSpan()),
+                MemoryMarshal.Cast<byte, ulong>(source)
+            );
+            Combine<byte>(operation, result.AsSpan(wordBytes), source.AsSpan(wordBytes));
+            if (operation == "AND")
             {
-                result[i] = (byte)combine(result[i], i < source.Length ? source[i] : 0);
+                result.AsSpan(source.Length).Clear();
             }
         }
 
@@ -187,6 +192,21 @@ internal static class BitCommands
         context.Reply.Integer(result.Length);
     }
 
+    private static void Combine<T>(string operation, Span<T> result, ReadOnlySpan<T> source)
+        where T : IBitwiseOperators<T, T, T>
+    {
+        char letter = operation[0];
+        for (int i = 0; i < source.Length; i++)
+        {
+            result[i] = letter switch
+            {
+                'A' => result[i] & source[i],
+                'O' => result[i] | source[i],
+                _ => result[i] ^ source[i],
+            };
+        }
+    }
+
     // BITFIELD key [GET type offset | SET type offset number | INCRBY type offset number | OVERFLOW WRAP|SAT|FAIL]...
     private static void EvaluateBitField(CommandContext context, bool mayWrite)
     {
@@ -197,19 +217,28 @@ internal static class BitCommands
             .DefaultIfEmpty()
             .Max();
         CommandContext.Require(mayWrite || writtenEnd == 0, "ERR BITFIELD_RO only supports the GET subcommand");
-        byte[] former = context.StringOf(context.Key) ?? [];
-        byte[] value = writtenEnd == 0 ? former : StringCommands.CopyOf(context, former, writtenEnd);
+
+        // As in Redis, the string grows even if an operation fails.
+        bool hasGrown = writtenEnd > StringCommands.LengthOf(context);
+        if (hasGrown)
+        {
+            StringCommands.Overwrite(context, writtenEnd, bytes: []);
+        }
+
         context.Reply.Array(operations.Count);
         bool hasEvent = false; // as in Redis, each operation counts, even if a later one reverts it
         foreach (FieldOperation operation in operations)
         {
-            long before = operation.Field.ReadFrom(value);
-            if (operation.ApplyTo(value) is { } number)
+            long former = operation.Field.Read(context);
+            if (operation.Name == "GET")
             {
-                hasEvent |=
-                    operation.Name != "GET"
-                    && (value.Length > former.Length || operation.Field.ReadFrom(value) != before);
-                context.Reply.Integer(number);
+                context.Reply.Integer(former);
+            }
+            else if (operation.ResultFor(former) is { } number)
+            {
+                bool hasChanged = operation.Field.Write(context, number);
+                hasEvent |= hasChanged || hasGrown;
+                context.Reply.Integer(operation.Name == "SET" ? former : operation.Field.Read(context));
             }
             else
             {
@@ -217,7 +246,6 @@ internal static class BitCommands
             }
         }
 
-        UpdateIfChanged(context, former, value);
         if (hasEvent)
         {
             context.NotifyString("setbit");
@@ -267,6 +295,10 @@ internal static class BitCommands
 
         public long EndByte => (Offset + Bits + ByteBits - 1) / ByteBits;
 
+        private long FirstByte => Offset / ByteBits;
+
+        private int FirstBit => (int)(Offset % ByteBits); // within the first byte
+
         // A type is like i16 or u8. The offset #3 stands for three times the width.
         public static Field Parse(byte[] type, byte[] offset)
         {
@@ -281,37 +313,56 @@ internal static class BitCommands
             return new Field(first, (int)bits, isSigned);
         }
 
-        public long ReadFrom(byte[] value)
+        public long Read(CommandContext context)
         {
-            long number = IsSigned ? -BitAt(value, Offset) : 0; // a negative number begins with ones
+            ReadOnlySpan<byte> bytes = BytesOf(context);
+            long number = IsSigned ? -BitAt(bytes, FirstBit) : 0; // a negative number begins with ones
             for (int i = 0; i < Bits; i++)
             {
-                number = (number << 1) | (long)BitAt(value, Offset + i);
+                number = (number << 1) | (long)BitAt(bytes, FirstBit + i);
             }
 
             return number;
         }
 
-        // Writes only the lowest bits, so a number outside of the field's range wraps around.
-        public void WriteTo(byte[] value, long number)
+        // Writes only the lowest bits, so a number outside of the field's range wraps around. Returns false if the
+        // string has these bits already.
+        public bool Write(CommandContext context, long number)
         {
+            ReadOnlySpan<byte> former = BytesOf(context);
+            Span<byte> bytes = stackalloc byte[(int)(EndByte - FirstByte)];
+            former.CopyTo(bytes);
             for (int i = 0; i < Bits; i++)
             {
-                long offset = Offset + Bits - 1 - i;
-                if (BitAt(value, offset) != ((number >> i) & 1))
+                int offset = FirstBit + Bits - 1 - i;
+                if (BitAt(bytes, offset) != ((number >> i) & 1))
                 {
-                    value[offset / ByteBits] ^= (byte)MaskOf(offset);
+                    bytes[offset / ByteBits] ^= (byte)MaskOf(offset);
                 }
             }
+
+            if (bytes.SequenceEqual(former))
+            {
+                return false;
+            }
+
+            StringCommands.Overwrite(context, FirstByte, bytes);
+            return true;
+        }
+
+        // Returns the bytes of the first key that have the field, as far as they exist.
+        private ReadOnlySpan<byte> BytesOf(CommandContext context)
+        {
+            CommandContext.Require(context.KindOf(context.Key) == ValueKind.String, Errors.WrongType);
+            return context.Keys.PartOf(context.Key, FirstByte, (int)(EndByte - FirstByte));
         }
     }
 
     private readonly record struct FieldOperation(string Name, Field Field, long Number, string Overflow)
     {
-        // Returns the former number for GET and SET, and the new one for INCRBY; null if an overflow fails.
-        public long? ApplyTo(byte[] value)
+        // Returns the number that SET or INCRBY writes; null if an overflow fails.
+        public long? ResultFor(long former)
         {
-            long former = Field.ReadFrom(value);
             Int128 wanted = Name switch
             {
                 "SET" when Field.IsSigned => Number,
@@ -324,12 +375,7 @@ internal static class BitCommands
                 return null;
             }
 
-            if (Name != "GET")
-            {
-                Field.WriteTo(value, (long)(Overflow == "SAT" ? saturated : wanted));
-            }
-
-            return Name == "SET" ? former : Field.ReadFrom(value);
+            return (long)(Overflow == "SAT" ? saturated : wanted);
         }
     }
 }

@@ -26,6 +26,7 @@ internal sealed class HyperLogLog
     private const int EncodingAt = 4;
     private const byte Dense = 0;
     private const byte Sparse = 1;
+    private const byte InvalidCountFlag = 0x80; // in the header's last byte; tells Redis to count again
     private const int DenseBytes = HeaderBytes + (RegisterCount * RegisterBits / 8);
 
     private const int MaxSparseBytes = 3000;
@@ -39,12 +40,42 @@ internal sealed class HyperLogLog
 
     private readonly byte[] _registers = new byte[RegisterCount];
 
+    /// <summary>Returns whether the first key is a string with the dense encoding.</summary>
+    public static bool IsDense(CommandContext context) =>
+        StringCommands.LengthOf(context) == DenseBytes
+        && context.Keys.PartOf(context.Key, offset: 0, EncodingAt + 1).SequenceEqual("HYLL\0"u8);
+
+    /// <summary>
+    /// Adds an element to the first key, which is dense. Touches only its register, and returns whether that has changed.
+    /// </summary>
+    public static bool AddToDense(CommandContext context, ReadOnlySpan<byte> element)
+    {
+        (int index, int register) = RegisterOf(element);
+        (int offset, int shift) = Math.DivRem(index * RegisterBits, 8);
+        int length = shift + RegisterBits > 8 ? 2 : 1;
+        Span<byte> bytes = stackalloc byte[sizeof(ushort)];
+        context.Keys.PartOf(context.Key, HeaderBytes + offset, length).CopyTo(bytes);
+        int bits = BinaryPrimitives.ReadUInt16LittleEndian(bytes);
+        if (register <= ((bits >> shift) & RegisterMask))
+        {
+            return false;
+        }
+
+        bits = (bits & ~(RegisterMask << shift)) | (register << shift);
+        BinaryPrimitives.WriteUInt16LittleEndian(bytes, (ushort)bits);
+        StringCommands.Overwrite(context, HeaderBytes + offset, bytes[..length]);
+        return true;
+    }
+
+    /// <summary>Marks the cached count of the first key as invalid, after <see cref="AddToDense"/>.</summary>
+    public static void InvalidateCount(CommandContext context) =>
+        StringCommands.Overwrite(context, HeaderBytes - 1, [InvalidCountFlag]);
+
     /// <summary>Adds an element. Returns whether a register has changed.</summary>
     public bool Add(ReadOnlySpan<byte> element)
     {
-        ulong hash = MurmurHash64A(element);
-        int zeros = Math.Min(BitOperations.TrailingZeroCount(hash >> IndexBits), MaxZeros);
-        return Raise((int)(hash % RegisterCount), zeros + 1);
+        (int index, int register) = RegisterOf(element);
+        return Raise(index, register);
     }
 
     /// <summary>Adds the elements of a stored value, or throws <see cref="CommandException"/>.</summary>
@@ -77,7 +108,7 @@ internal sealed class HyperLogLog
     {
         byte[] value = EncodeSparse() ?? EncodeDense();
         "HYLL"u8.CopyTo(value);
-        value[HeaderBytes - 1] = 0x80; // tells Redis that the cached count is not valid
+        value[HeaderBytes - 1] = InvalidCountFlag;
         return value;
     }
 
@@ -99,6 +130,13 @@ internal sealed class HyperLogLog
 
         sum += RegisterCount * Sigma((double)histogram[0] / RegisterCount);
         return (long)Math.Round(Alpha * RegisterCount * RegisterCount / sum, MidpointRounding.AwayFromZero);
+    }
+
+    private static (int Index, int Register) RegisterOf(ReadOnlySpan<byte> element)
+    {
+        ulong hash = MurmurHash64A(element);
+        int zeros = Math.Min(BitOperations.TrailingZeroCount(hash >> IndexBits), MaxZeros);
+        return ((int)(hash % RegisterCount), zeros + 1);
     }
 
     // The correction for registers that are still 0. Both series end when a further term changes nothing.

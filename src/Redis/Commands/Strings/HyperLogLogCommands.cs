@@ -20,6 +20,33 @@ internal static class HyperLogLogCommands
 
     private static void Add(CommandContext context)
     {
+        bool isChanged = HyperLogLog.IsDense(context) ? AddInPlace(context) : AddAndEncode(context);
+        if (isChanged)
+        {
+            context.NotifyString("pfadd");
+        }
+
+        context.Reply.Integer(isChanged);
+    }
+
+    private static bool AddInPlace(CommandContext context)
+    {
+        bool isChanged = false;
+        for (int i = 2; i < context.Count; i++)
+        {
+            isChanged |= HyperLogLog.AddToDense(context, context[i]);
+        }
+
+        if (isChanged)
+        {
+            HyperLogLog.InvalidateCount(context);
+        }
+
+        return isChanged;
+    }
+
+    private static bool AddAndEncode(CommandContext context)
+    {
         HyperLogLog counter = UnionOf(context);
         bool isChanged = context.FindKey() is null;
         for (int i = 2; i < context.Count; i++)
@@ -30,10 +57,9 @@ internal static class HyperLogLogCommands
         if (isChanged)
         {
             StringCommands.Update(context, counter.ToValue());
-            context.NotifyString("pfadd");
         }
 
-        context.Reply.Integer(isChanged);
+        return isChanged;
     }
 
     // The target is one of the sources.

@@ -23,8 +23,8 @@ internal static class StringCommands
         new("get", 2, ReadsValues, Get),
         new("mget", -2, ReadsValues, GetMany, KeySpec.All),
         new("strlen", 2, Read, static context => context.Reply.Integer(LengthOf(context))),
-        new("getrange", 4, ReadsValues, GetRange),
-        new("substr", 4, ReadsValues, GetRange),
+        new("getrange", 4, ReadsPart, GetRange),
+        new("substr", 4, ReadsPart, GetRange),
         new("lcs", -3, ReadsValues | Slow, CommonSubsequence.Evaluate, KeySpec.Two),
         new("set", -3, Write | Grows, Set) { ReadsValuesWith = HasGetOption },
         new("setex", 4, Write | Grows, static context => SetExpiring(context, TimeUnit.Seconds)),
@@ -35,7 +35,9 @@ internal static class StringCommands
         new("getset", 3, Write | ReadsAndGrows, GetAndSet),
         new("getdel", 2, Write | ReadsValues, GetAndDelete),
         new("getex", -2, Write | ReadsValues, GetAndExpire),
-        new("append", 3, Write | ReadsAndGrows, static context => Overwrite(context, LengthOf(context), context[2])),
+        new("append", 3, Write | ReadsAndGrows, static context =>
+            OverwriteAndReply(context, LengthOf(context), context[2])
+        ),
         new("setrange", 4, Write | ReadsAndGrows, SetRange),
         new("incr", 2, Write | ReadsAndGrows, static context => Add(context, amount: 1)),
         new("decr", 2, Write | ReadsAndGrows, static context => Add(context, amount: -1)),
@@ -87,13 +89,18 @@ internal static class StringCommands
         context.Keys.Put(context.Key, value, header?.Format ?? mediaTypeIfNew, header?.ExpiresAt);
     }
 
-    /// <summary>Returns a copy of a value that may be changed. Zeros extend it to a minimum length.</summary>
-    public static byte[] CopyOf(CommandContext context, byte[] value, long minBytes)
+    /// <summary>Replaces a part of the first key, which is a string or missing. Zeros extend it if necessary.</summary>
+    public static void Overwrite(CommandContext context, long offset, ReadOnlySpan<byte> bytes)
     {
-        RequireLength(context, minBytes);
-        byte[] copy = new byte[Math.Max(value.Length, minBytes)];
-        value.CopyTo(copy, 0);
-        return copy;
+        RequireLength(context, Math.Max(LengthOf(context), offset + bytes.Length));
+        context.Keys.Overwrite(context.Key, (int)offset, bytes);
+    }
+
+    /// <summary>Returns the length of the first key, which is a string or missing. Reads only its header.</summary>
+    public static int LengthOf(CommandContext context)
+    {
+        CommandContext.Require(context.KindOf(context.Key) == ValueKind.String, Errors.WrongType);
+        return context.FindKey()?.ValueBytes ?? 0;
     }
 
     /// <summary>
@@ -115,13 +122,6 @@ internal static class StringCommands
         }
     }
 
-    // Reads only the entry's header.
-    private static int LengthOf(CommandContext context)
-    {
-        CommandContext.Require(context.KindOf(context.Key) == ValueKind.String, Errors.WrongType);
-        return context.FindKey()?.ValueBytes ?? 0;
-    }
-
     private static void Get(CommandContext context) => context.Reply.BulkOrNull(context.StringOf(context.Key));
 
     private static void GetMany(CommandContext context)
@@ -137,9 +137,8 @@ internal static class StringCommands
     {
         long start = context.IntegerAt(2);
         long stop = context.IntegerAt(3);
-        byte[] value = context.StringOf(context.Key) ?? [];
-        RankRange range = RangeOf(start, stop, value.Length);
-        context.Reply.Bulk(value.AsSpan((int)range.First, (int)range.Count));
+        RankRange range = RangeOf(start, stop, LengthOf(context));
+        context.Reply.Bulk(context.Keys.PartOf(context.Key, range.First, (int)range.Count));
     }
 
     private static bool HasGetOption(byte[][] arguments)
@@ -279,16 +278,14 @@ internal static class StringCommands
         }
 
         // The minimum keeps the sum with the length from overflowing.
-        Overwrite(context, Math.Min(offset, int.MaxValue), context[3]);
+        OverwriteAndReply(context, Math.Min(offset, int.MaxValue), context[3]);
     }
 
-    private static void Overwrite(CommandContext context, long offset, byte[] bytes)
+    private static void OverwriteAndReply(CommandContext context, long offset, byte[] bytes)
     {
-        byte[] value = CopyOf(context, context.StringOf(context.Key) ?? [], offset + bytes.Length);
-        bytes.CopyTo(value, offset);
-        Update(context, value);
+        Overwrite(context, offset, bytes);
         context.NotifyString(context.Spec.Name);
-        context.Reply.Integer(value.Length);
+        context.Reply.Integer(LengthOf(context));
     }
 
     private static void Subtract(CommandContext context)

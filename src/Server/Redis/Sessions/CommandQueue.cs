@@ -88,14 +88,26 @@ internal sealed class CommandQueue(Session session)
 
     private static bool IsGet(QueuedCommand command) => command.Spec!.Name == "get";
 
+    private static string[] KeysOf(List<QueuedCommand> group)
+    {
+        var keys = new List<string>(group.Count);
+        foreach (QueuedCommand command in group)
+        {
+            keys.AddRange(command.Keys.AsSpan());
+        }
+
+        return [.. keys];
+    }
+
     // Returns whether this process may evaluate a command on the entries of its keys. A strong read that needs only
-    // their headers is a query instead, so that no value travels.
+    // their headers, or a part of a value, is a query instead, so that no value travels.
     private static bool IsLocalRead(QueuedCommand command)
     {
         CommandFlags flags = command.Data!.Flags;
+        bool needsWholeValues = flags.HasFlag(CommandFlags.ReadsValues) && !flags.HasFlag(CommandFlags.ReadsPart);
         return (flags & (CommandFlags.Write | CommandFlags.ReadAtPrimary)) == 0
             && command.Keys.Length is > 0 and <= MultiGetRequest.MaxKeys
-            && (!command.IsStrong || flags.HasFlag(CommandFlags.ReadsValues));
+            && (!command.IsStrong || needsWholeValues);
     }
 
     // A write goes to the primary with all commands after it. A query takes only further queries along. The primary may
@@ -174,7 +186,7 @@ internal sealed class CommandQueue(Session session)
         }
 
         List<QueuedCommand> group = Collect(IsLocalRead, maxKeys: MaxCommandsAtOnce);
-        string[] keys = group.Count == 1 ? first.Keys : group.SelectMany(static command => command.Keys).ToArray();
+        string[] keys = group.Count == 1 ? first.Keys : KeysOf(group);
         MultiGetResult result = await Services.Cluster.ReadManyAsync(keys, first.IsStrong, session.Pipelines);
         if (!Accept(first, result.Read))
         {

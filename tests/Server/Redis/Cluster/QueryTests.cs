@@ -58,6 +58,23 @@ public sealed class QueryTests : IAsyncLifetime
         await _server.DisposeAsync();
     }
 
+    [Theory]
+    [InlineData("GETBIT bits 1", ":1")]
+    [InlineData("GETRANGE bits 1 1", "b")]
+    [InlineData("BITCOUNT bits", ":6")]
+    public async Task A_strong_read_of_a_part_does_not_fetch_the_value(string command, string reply)
+    {
+        await _server.RunElsewhereAsync("SET bits ab");
+        using Wire strong = await _server.ConnectAsync();
+        using Wire cached = await _server.ConnectAsync(usesLocalCache: true);
+        _calls.Clear();
+
+        Assert.Equal(reply, await strong.AskAsync(command));
+        Assert.Equal(reply, await cached.AskAsync(command));
+
+        Assert.Equal(["query", "read"], _calls);
+    }
+
     [Fact]
     public async Task Slow_queries_hold_up_neither_writes_nor_the_reads_of_another_client()
     {

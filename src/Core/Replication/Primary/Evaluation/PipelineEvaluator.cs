@@ -27,9 +27,9 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     private long _replyBytes;
 
     /// <summary>True if no further command may begin.</summary>
-    public bool IsFull =>
-        keys.UsedBytes + _replyBytes >= Command.MaxBytes
-        || (hasTimeLimit ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork);
+    public bool IsFull => keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
+
+    private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork;
 
     private ICommandEngine Engine => context.Services.Commands!;
 
@@ -114,7 +114,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         var results = new List<CommandResult>(pipeline.Length);
         foreach (Command command in pipeline)
         {
-            if (command.IsPublish && keys.IsBacklogFull)
+            bool hasRoom = results.Count == 0 || !IsFull || MayFollowInFullBatch(pipeline[results.Count - 1], command);
+            if (!hasRoom || (command.IsPublish && keys.IsBacklogFull))
             {
                 break;
             }
@@ -135,7 +136,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
 
             results.Add(result);
             _replyBytes += result.Reply!.Length;
-            if (IsFull || result.IsOverLimit)
+            if (result.IsOverLimit)
             {
                 break;
             }
@@ -144,6 +145,15 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         bool hasPublished = keys.Messages.Count > messagesBefore;
         return new PipelineResult([.. results], Versions: [], hasPublished ? keys.FirstPosition : null);
     }
+
+    // Light commands on one key give one entry, however many they are. Otherwise each SETBIT of a pipeline would write
+    // a long string again, in a batch of its own.
+    private bool MayFollowInFullBatch(Command previous, Command next) =>
+        previous is { Cost: CostClass.Light, AllKeys: [string key] }
+        && next is { Cost: CostClass.Light, AllKeys: [string nextKey] }
+        && key == nextKey
+        && _replyBytes < Write.LargeWriteBytes
+        && !IsTimeUp;
 
     private CommandResult Execute(Command command, long maxValueBytes)
     {
