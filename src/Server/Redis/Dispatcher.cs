@@ -74,7 +74,14 @@ internal sealed class Dispatcher(Session session)
             bool mayAdd = _queue.IsEmpty || session.Mailbox?.IsEmpty != false;
             while (mayAdd && HasRequests && MayBegin(_requests.Peek(), out CommandSpec? spec))
             {
-                _queue.Add(await BeginAsync(_requests.Dequeue(), spec));
+                RespRequest request = _requests.Dequeue();
+                QueuedCommand next = Begin(request, spec);
+                if (!next.IsFinished && (next.Data is null || IsBarrier(spec, next.Arguments)))
+                {
+                    await RunAtOnceAsync(next);
+                }
+
+                Enqueue(next, request.HeldBytes);
             }
 
             await _queue.ExecuteAsync();
@@ -119,7 +126,7 @@ internal sealed class Dispatcher(Session session)
 
     private bool IsBarrier(CommandSpec? spec, byte[][] arguments)
     {
-        if (JoinsMulti(spec))
+        if (session.JoinsMulti(spec))
         {
             return false;
         }
@@ -132,10 +139,8 @@ internal sealed class Dispatcher(Session session)
             );
     }
 
-    private bool JoinsMulti(CommandSpec? spec) => session.Multi is not null && !spec.Has(SessionFlags.ControlsMulti);
-
-    // Returns the command for the queue. It is finished unless it needs the engine.
-    private async ValueTask<QueuedCommand> BeginAsync(RespRequest request, CommandSpec? spec)
+    // Returns the command for the queue. It is finished if it is refused, or has joined a transaction.
+    private QueuedCommand Begin(in RespRequest request, CommandSpec? spec)
     {
         // The confirmations of subscriptions are pushes, which CLIENT REPLY does not suppress.
         bool isSilent =
@@ -147,25 +152,13 @@ internal sealed class Dispatcher(Session session)
         try
         {
             CommandContext.RequireNoError(request.Error);
-            Check(command);
+            CommandChecks.Check(session, command);
             isChecked = true;
             session.Services.Monitors.Show(session, command);
-            if (JoinsMulti(spec))
+            if (session.JoinsMulti(spec))
             {
                 TransactionCommands.Queue(session, command);
                 command = new QueuedCommand(request, spec: null) { Result = Queued, IsSilent = isSilent };
-            }
-            else if (IsBarrier(spec, command.Arguments))
-            {
-                await RunBarrierAsync(command);
-            }
-            else if (ReferenceEquals(spec, SessionCommands.Exec))
-            {
-                await ExecAsync(command);
-            }
-            else if (command.Data is null)
-            {
-                command.Result = await RunHandlerAsync(command);
             }
         }
         catch (CommandException error)
@@ -177,113 +170,46 @@ internal sealed class Dispatcher(Session session)
             }
         }
 
-        if (spec?.Name is "client|reply" or "reset")
-        {
-            command.IsSilent = session.ReplyMode != ReplyMode.On;
-        }
-
-        // A handler's reply waits in the queue only behind other commands.
-        int waitingReplyBytes = _queue.IsEmpty ? 0 : command.Result?.Reply!.Length ?? 0;
-        command.SizeBytes = Math.Max(command.SizeBytes, command.Data?.SizeBytes ?? 0) + waitingReplyBytes;
-        session.WaitingBytes += command.SizeBytes - request.HeldBytes;
-        TrackReads(command);
         return command;
     }
 
-    // Throws if the client may not send a command now. Sets its keys, and its command for the engine.
-    private void Check(QueuedCommand command)
+    // Runs a barrier or a handler. Afterwards, only an EXEC can still need the engine.
+    private async ValueTask RunAtOnceAsync(QueuedCommand command)
     {
-        byte[][] arguments = command.Arguments;
-        if (command.Spec is not { } spec)
+        try
         {
-            bool isKnown = SessionCommands.Table.Find(arguments[0]) is not null;
-            throw new CommandException(
-                isKnown ? Errors.UnknownSubcommand(arguments) : Errors.UnknownCommand(arguments)
-            );
+            if (IsBarrier(command.Spec, command.Arguments))
+            {
+                await RunBarrierAsync(command);
+            }
+            else if (ReferenceEquals(command.Spec, SessionCommands.Exec))
+            {
+                await ExecAsync(command);
+            }
+            else
+            {
+                command.Result = await RunHandlerAsync(command);
+            }
+        }
+        catch (CommandException error)
+        {
+            command.Failure = new Failure(error.Message);
         }
 
-        if (!spec.MatchesArity(arguments.Length))
+        if (command.Spec?.Name is "client|reply" or "reset")
         {
-            throw new CommandException(Errors.Arity(spec.Name));
+            command.IsSilent = session.ReplyMode != ReplyMode.On;
         }
-
-        Rights rights = session.User.Rights;
-        CommandContext.Require(
-            rights > Rights.None || spec.Has(SessionFlags.NoAuth),
-            "NOAUTH Authentication required."
-        );
-        CommandContext.Require(
-            rights == Rights.Admin || !spec.Has(SessionFlags.Admin),
-            "NOPERM this command needs an access token with the role admin"
-        );
-        if (rights < Rights.Write && spec.MayWrite)
-        {
-            throw new CommandException($"NOPERM this access token has no permissions to run the '{spec.Name}' command");
-        }
-
-        if (session.IsResp2Subscriber && !spec.Has(SessionFlags.WhileSubscribed))
-        {
-            throw new CommandException(
-                $"ERR Can't execute '{spec.Name}': "
-                    + "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-            );
-        }
-
-        CommandContext.Require(
-            !session.IsMonitor || spec.Name is "ping" or "quit" or "reset",
-            "ERR after MONITOR, only PING, QUIT and RESET are allowed"
-        );
-        int database = session.Multi?.Database ?? session.Settings.Database;
-        if (spec is DataCommandSpec dataSpec)
-        {
-            CheckData(command, dataSpec, database);
-        }
-        else if (spec.Name == "flushdb" && database > 0)
-        {
-            command.Keys = [Databases.PrefixOf(database)]; // for the audit log
-        }
-
-        if (JoinsMulti(spec))
-        {
-            TransactionCommands.CheckCanQueue(session, command);
-        }
-
-        session.FirstCommand ??= spec.Has(SessionFlags.NoAuth) ? null : spec;
     }
 
-    private void CheckData(QueuedCommand command, DataCommandSpec dataSpec, int database)
+    private void Enqueue(QueuedCommand command, int countedBytes)
     {
-        string prefix = session.User.Prefix;
-        if (dataSpec.Has(CommandFlags.Publish))
-        {
-            CommandContext.RequireNoError(Channels.CheckMessage(prefix, command.Arguments));
-        }
-
-        // A transaction counts the keys of all its commands, and the watched keys.
-        int keyCount = dataSpec.Keys.CountIn(command.Arguments);
-        if (session.Multi is not null || dataSpec.Has(SessionFlags.ControlsMulti))
-        {
-            keyCount += session.Watched.Count + (session.Multi?.KeyCount ?? 0);
-        }
-
-        // WATCH needs a version for each key, and a blocking command a wait queue.
-        bool mayBeLarge =
-            !dataSpec.Has(SessionFlags.ControlsMulti) && (dataSpec.BlocksWith is null || session.Multi is not null);
-        int maxKeys = mayBeLarge ? Command.MaxLargeKeys : Command.MaxKeys;
-        if (keyCount > maxKeys)
-        {
-            throw new CommandException($"ERR this command or its transaction may have at most {maxKeys} keys");
-        }
-
-        string? error = dataSpec.FindKeys(command.Arguments, database, prefix, out string[] keys);
-        command.Keys = keys;
-        CommandContext.RequireNoError(error);
-        KeyScope? scope = dataSpec.Has(CommandFlags.Scans) ? new(database, prefix) : null;
-        command.Data = dataSpec.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
-        CommandContext.Require(
-            mayBeLarge || !session.Services.IsLarge(command.Data),
-            "ERR the arguments of this command are too long"
-        );
+        // A handler's reply waits in the queue only behind other commands.
+        int waitingReplyBytes = _queue.IsEmpty ? 0 : command.Result?.Reply!.Length ?? 0;
+        command.SizeBytes = Math.Max(command.SizeBytes, command.Data?.SizeBytes ?? 0) + waitingReplyBytes;
+        session.WaitingBytes += command.SizeBytes - countedBytes;
+        TrackReads(command);
+        _queue.Add(command);
     }
 
     private void OnRefused(QueuedCommand command, in RespRequest request)

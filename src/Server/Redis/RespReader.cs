@@ -11,8 +11,8 @@ namespace Diststore.Server.Redis;
 
 /// <summary>
 /// Reads commands from pieces of input of any size. A command is an array of bulk strings ("*2", then "$3" and "GET"
-/// and so on, each on a line), or an inline command: one line of words. The reader looks at each byte once, and the
-/// reader's memory grows with the bytes that have arrived, not with the announced lengths. A command that is too large
+/// and so on, each on a line), or an inline command: one line of words. The reader looks at each byte at most twice,
+/// and its memory grows with the bytes that have arrived, not with the announced lengths. A command that is too large
 /// is skipped: its bytes are consumed and dropped, and the command is returned as an error. Not thread-safe.
 /// </summary>
 /// <param name="maxValueBytes">The maximum length of a value.</param>
@@ -61,6 +61,11 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
     /// <summary>Reads up to the end of the next command. Returns null if the input ends first. Never throws.</summary>
     public RespRequest? Read(ref ReadOnlySpan<byte> input)
     {
+        if (!IsInCommand && IsAuthenticated && TryReadShortCommand(ref input, out RespRequest whole))
+        {
+            return whole;
+        }
+
         while (!input.IsEmpty)
         {
             RespRequest? request = _argumentBytesToCome > 0 ? ReadArgument(ref input) : ReadLine(ref input);
@@ -76,6 +81,67 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
 
     private static RespRequest ProtocolError(string problem) =>
         new(Arguments: [], SizeBytes: 0, $"ERR Protocol error: {problem}", ClosesIfRefused: true);
+
+    // Reads a line such as "$12". Returns false unless it is complete, and has one to three digits.
+    private static bool TryReadShortLength(ref ReadOnlySpan<byte> input, char type, out int length)
+    {
+        const int MaxDigits = 3;
+        length = 0;
+        if (input.Length < 2 || input[0] != type || input[1] == '0')
+        {
+            return false;
+        }
+
+        int end = 1;
+        while (end <= MaxDigits && end < input.Length && char.IsAsciiDigit((char)input[end]))
+        {
+            length = (10 * length) + (input[end] - '0');
+            end++;
+        }
+
+        if (end == 1 || !input[end..].StartsWith("\r\n"u8))
+        {
+            return false;
+        }
+
+        input = input[(end + LineEndBytes)..];
+        return true;
+    }
+
+    // A shortcut for the usual command, which is short and has arrived as a whole. It needs no state, and one
+    // reservation. If it returns false, it has consumed nothing.
+    private bool TryReadShortCommand(ref ReadOnlySpan<byte> input, out RespRequest request)
+    {
+        request = default;
+        ReadOnlySpan<byte> rest = input;
+        if (!TryReadShortLength(ref rest, '*', out int count) || count > InitialArgumentCount)
+        {
+            return false;
+        }
+
+        var arguments = new byte[count][];
+        int bytes = 0;
+        for (int i = 0; i < count; i++)
+        {
+            if (!TryReadShortLength(ref rest, '$', out int length) || length + LineEndBytes > rest.Length)
+            {
+                return false;
+            }
+
+            arguments[i] = rest[..length].ToArray();
+            bytes += Command.ArgumentOverheadBytes + length;
+            rest = rest[(length + LineEndBytes)..];
+        }
+
+        if (!tryReserveTotal(bytes))
+        {
+            return false;
+        }
+
+        request = new RespRequest(arguments, bytes);
+        input = rest;
+        return true;
+    }
 
     private void ResetCommand()
     {
