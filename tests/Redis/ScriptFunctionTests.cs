@@ -220,6 +220,7 @@ public sealed class ScriptFunctionTests
     [InlineData(@"cmsgpack.unpack('\xc1')", "Bad data format")]
     [InlineData(@"cmsgpack.unpack('\xa5ab')", "Missing bytes")]
     [InlineData(@"cmsgpack.unpack('\xdd\xff\xff\xff\xff')", "Missing bytes")]
+    [InlineData(@"cmsgpack.unpack('\xdb\xff\xff\xff\xff')", "Missing bytes")]
     [InlineData(@"cmsgpack.unpack('\x81\xc0\x01')", "table index is nil")]
     [InlineData(@"cmsgpack.unpack(('\x91'):rep(1e5))", "stack overflow")]
     [InlineData(@"cmsgpack.unpack(('\x01'):rep(2e6))", "stack overflow")]
@@ -229,6 +230,7 @@ public sealed class ScriptFunctionTests
 
     [Theory]
     [InlineData("cjson.encode({s, s, s, s, s})", "a string has more than 17 MiB")]
+    [InlineData("local t = {[s] = 1} t.a = t cjson.encode(t)", "a string has more than 17 MiB")]
     [InlineData("cmsgpack.pack(s, s, s, s, s)", "a string has more than 17 MiB")]
     [InlineData(@"cmsgpack.unpack('\xdd\0\x50\0\0' .. s .. s)", "more than 64 MiB of memory")]
     [InlineData(@"cmsgpack.unpack('\xde\xff\xff' .. s)", "a table has more than 16384 keys")]
@@ -238,6 +240,21 @@ public sealed class ScriptFunctionTests
             Run($"local s = ('x'):rep(4e6) pcall(function() {code} end) return 1"),
             StringComparison.Ordinal
         );
+
+    [Fact]
+    public void Unpacking_one_value_after_the_other_does_not_copy_the_input()
+    {
+        const string Script = """
+            local data, offset = cmsgpack.pack(('x'):rep(1000)):rep(1000), 0
+            while offset ~= -1 do offset = cmsgpack.unpack_one(data, offset) end
+            return offset
+            """;
+        long before = GC.GetAllocatedBytesForCurrentThread();
+
+        Assert.Equal(":-1\r\n", Run(Script));
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 10 << 20);
+    }
 
     // Lua's matcher gets only short texts.
     [Theory]

@@ -49,9 +49,8 @@ internal sealed class LuaSandbox
         Export("sha1hex", Digest);
         Export("encode_json", () => new JsonEncoder(_lua, _limits).Encode());
         Export("decode_json", new JsonDecoder(_lua, _limits).Decode);
-        var messagePack = new MessagePackCodec(_lua, _limits);
-        Export("pack_msgpack", messagePack.Pack);
-        Export("unpack_msgpack", messagePack.Unpack);
+        Export("pack_msgpack", () => new MessagePackCodec(_lua, _limits).Pack());
+        Export("unpack_msgpack", () => new MessagePackCodec(_lua, _limits).Unpack());
         _lua.PushLightUserData(0);
         _lua.SetGlobal("json_null");
         foreach (string name in Files)

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Runtime.InteropServices;
 using KeraLua;
 
@@ -16,6 +17,14 @@ internal static unsafe class LuaStrings
         return new ReadOnlySpan<byte>(bytes, (int)length);
     }
 
+    /// <inheritdoc cref="BytesAt"/>
+    public static ReadOnlyMemory<byte> MemoryAt(this Lua lua, int index)
+    {
+        nuint length;
+        byte* bytes = ToLString(lua.Handle, index, &length);
+        return new NativeString(bytes, (int)length).Memory;
+    }
+
     /// <summary>Pushes a copy of the bytes as a string.</summary>
     public static void PushBytes(this Lua lua, ReadOnlySpan<byte> bytes)
     {
@@ -32,4 +41,16 @@ internal static unsafe class LuaStrings
     [DllImport(Library, EntryPoint = "lua_pushlstring")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
     private static extern nint PushLString(nint state, byte* bytes, nuint length);
+
+    // Lua owns the bytes, and never moves them.
+    private sealed class NativeString(byte* bytes, int length) : MemoryManager<byte>
+    {
+        public override Span<byte> GetSpan() => new(bytes, length);
+
+        public override MemoryHandle Pin(int elementIndex = 0) => new(bytes + elementIndex);
+
+        public override void Unpin() { }
+
+        protected override void Dispose(bool disposing) { }
+    }
 }

@@ -4,12 +4,15 @@ using KeraLua;
 namespace Diststore.Redis.Scripts;
 
 /// <summary>
-/// Reads tables for the encoders. It uses only raw access, because a metamethod could raise an error. Its methods
+/// Reads tables for one call of a codec. It uses only raw access, because a metamethod could raise an error. Its methods
 /// throw <see cref="ScriptException"/> if Lua's stack is full.
 /// </summary>
 internal sealed class LuaTables(Lua lua, LuaLimits limits)
 {
     private const int SpareSlots = 8; // on Lua's stack
+
+    // Of all tables, because the copies of nested ones exist at the same time. Each key is part of the output too.
+    private long _keyBytes;
 
     /// <summary>
     /// Returns the highest key of a table and the number of its keys; null unless all keys are positive integers. Also
@@ -46,7 +49,6 @@ internal sealed class LuaTables(Lua lua, LuaLimits limits)
     public List<TableField> PushSortedFields(int table)
     {
         List<TableField> fields = [];
-        long keyBytes = 0;
         int keyIndex = lua.GetTop() + 1;
         lua.PushNil();
         while (lua.Next(table))
@@ -55,8 +57,8 @@ internal sealed class LuaTables(Lua lua, LuaLimits limits)
             ReserveSlots();
             LuaType type = lua.Type(keyIndex);
             fields.Add(new TableField(keyIndex, type, TextOf(keyIndex, type)));
-            keyBytes += fields[^1].KeyText.Length;
-            LuaLimits.CheckStringBytes(keyBytes);
+            _keyBytes += fields[^1].KeyText.Length;
+            LuaLimits.CheckStringBytes(_keyBytes);
             lua.PushCopy(keyIndex); // Next replaces it with the next key
             keyIndex += 2;
         }

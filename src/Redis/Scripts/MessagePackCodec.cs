@@ -6,7 +6,7 @@ namespace Diststore.Redis.Scripts;
 
 /// <summary>
 /// The encoder and the decoder of <c>cmsgpack.lua</c>. As in Redis, they know neither binary nor extension types. The
-/// format is at https://github.com/msgpack/msgpack/blob/master/spec.md.
+/// format is at https://github.com/msgpack/msgpack/blob/master/spec.md. An instance serves one call.
 /// </summary>
 internal sealed class MessagePackCodec(Lua lua, LuaLimits limits)
 {
@@ -46,7 +46,7 @@ internal sealed class MessagePackCodec(Lua lua, LuaLimits limits)
     /// <exception cref="ScriptException">The bytes are malformed.</exception>
     public void Unpack()
     {
-        byte[] data = lua.BytesAt(1).ToArray();
+        ReadOnlyMemory<byte> data = lua.MemoryAt(1);
         long limit = lua.ToInteger(2);
         long offset = lua.ToInteger(3);
         if (offset < 0 || offset > data.Length || limit < 0)
@@ -55,7 +55,7 @@ internal sealed class MessagePackCodec(Lua lua, LuaLimits limits)
         }
 
         int firstResult = lua.GetTop() + 1;
-        var reader = new MessagePackReader(data.AsMemory((int)offset));
+        var reader = new MessagePackReader(data[(int)offset..]);
         try
         {
             for (long count = 0; count < limit && !reader.End; count++)
@@ -64,7 +64,7 @@ internal sealed class MessagePackCodec(Lua lua, LuaLimits limits)
                 PushValue(ref reader, depth: 0);
             }
         }
-        catch (Exception error) when (error is EndOfStreamException or OverflowException)
+        catch (Exception error) when (error is EndOfStreamException or OverflowException or ArgumentOutOfRangeException)
         {
             throw new ScriptException("Missing bytes in input.");
         }
