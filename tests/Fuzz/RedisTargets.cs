@@ -54,7 +54,9 @@ internal static class RedisTargets
         byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray(), input];
         var command = new ClientCommand(arguments, Keys: [], Scope: new KeyScope(Database: 0, AllowedPrefix: ""));
         string reply = Encoding.Latin1.GetString(Engine.Execute(command, NewKeySpace()).Reply!);
-        Assert.Matches("^:[01]|was stopped and has changed nothing", reply);
+
+        // As in Redis, cmsgpack.pack turns a deeply nested table into nil, even if it is a key.
+        Assert.Matches("^:[01]|^-ERR table index is nil|was stopped and has changed nothing", reply);
         return reply == ":1\r\n";
     }
 
