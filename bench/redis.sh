@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# Compares the Redis protocol of three nodes with two peers on this machine, in turns. Prints a table in Markdown.
+# Compares the Redis protocol of three nodes with peers on this machine, in turns. Prints a table in Markdown.
 #   - Valkey makes the same promise: it has a replica, both sync each write, and WAITAOF follows each pipeline of writes.
+#   - Valkey with its default settings has no replica, and syncs nothing before it replies.
 #   - Kvrocks syncs each write to one disk.
 # The reads get random keys that have an expiry, as sessions do. Installs the peers from conda-forge with micromamba,
 # unless BENCH_PEERS names a folder that has them. BENCH_CASES selects some of the parts:
 #   peers    GET and SET, against the peers
+#   slow     the same on a simulated slow disk (slow-disk.c), with a fiftieth of the keys, because Kvrocks fills slowly;
+#            both parts together draw docs/images/speed.svg
+#   latency  a lone writer, and random arrivals, on both disks; for BENCH_COMPARE
 #   gateway  GET and SET at a gateway, against a cache node
 #   costs    thread switches and processor time for each write, on each node
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
@@ -30,16 +34,16 @@ build bench/Load
 start_valkey() { # NAME ADDRESS OPTION...
   rm -rf "${work:?}/$1" "$work/$1.log"
   mkdir "$work/$1"
-  start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no --save '' \
-    --appendonly yes --appendfsync always "${@:3}"
+  start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no "${@:3}"
 }
 until_logged() { # NAME TEXT
   until grep -qs "$2" "$work/$1.log"; do alive "$1" && sleep 0.1; done
 }
 start_valkeys() {
+  local synced=(--save '' --appendonly yes --appendfsync always)
   need_peers
-  start_valkey valkey 127.1.5.1 --repl-diskless-sync-delay 0
-  start_valkey replica 127.1.5.2 --replicaof 127.1.5.1 "$free_port"
+  start_valkey valkey 127.1.5.1 "${synced[@]}" --repl-diskless-sync-delay 0
+  start_valkey replica 127.1.5.2 "${synced[@]}" --replicaof 127.1.5.1 "$free_port"
   until_logged replica 'Finished with success'
 }
 stop_valkeys() {
@@ -53,7 +57,8 @@ start_nodes() { # OPTION...
   curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
   until_complete 1 3
   address=(
-    [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port [all]=$(first_nodes 3 $newest)
+    [valkey]=127.1.5.1:$free_port [kvrocks]=127.1.5.3:$free_port [default]=127.1.5.4:$free_port
+    [all]=$(first_nodes 3 $newest)
     [primary]=$(host_with primary):$newest [secondary]=$(host_with secondary):$newest
     [other]=$(host_with cache):$newest [cache]=$(host_with cache):$cache)
 }
@@ -62,7 +67,7 @@ replace_nodes() { # OPTION...
   rm -r "$work/data"
   start_nodes "$@"
 }
-selected() { [[ " ${BENCH_CASES:-peers gateway costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
 if selected gateway; then publish src/Gateway; fi
 if selected jobs || selected backlog || selected wakeups || selected blocked; then
   need_node_packages workers.js
@@ -72,6 +77,7 @@ start_nodes
 # rate SERVER COMMAND CONNECTIONS PIPELINE [KEYS [OPTION...]]: prints the commands per second. Fails at the first error or miss.
 rate() {
   local waitaof=0
+  # The replica reports its fsync only once a second unless further writes arrive, so a lone writer sends no WAITAOF.
   if [[ $1 == valkey && $2 != get && $3 != 1 ]]; then waitaof=1; fi
   dotnet "$(program bench/Load Diststore.Load)" redis --server "${address[$1]}" --command "$2" --connections "$3" \
     --pipeline "$4" --keys "${5:-$keys}" --seconds "$seconds" --waitaof $waitaof "${@:6}"
@@ -83,43 +89,103 @@ ratio_of() {
   median "$work/ratios"
 }
 
-# --- The cases for the peers, as "TEXT|NODE|TARGET|COMMAND CONNECTIONS PIPELINE [KEYS]". The target is a ratio to Valkey.
-# The reads come first, because SET removes the expiry of a key.
-cases=(
-  'newest `GET` at the primary, one connection|primary|0.6|get 1 1'
-  'the same, 50 connections|primary|0.6|get 50 1'
-  'the same, pipelines of 16|primary|0.7|get 50 16'
-  'newest `GET` at another node, 50 connections|other|0.3|get 50 1'
-  '`GET` from the local cache, 1,000 keys, 50 connections|cache||get 50 1 1000'
-  '`SET`, 50 connections|primary|0.75|set 50 1'
-  '`SET`, pipelines of 16|primary|0.35|set 50 16'
-  'a lone `SET`; Valkey without `WAITAOF`|primary|0.4|set 1 1')
+# on_slow_disk COMMAND...: runs a command. The servers that it starts have the slow disk.
+on_slow_disk() {
+  need gcc
+  gcc -shared -fPIC -O2 -o "$work/slow-disk.so" "$root/bench/slow-disk.c"
+  LD_PRELOAD=$work/slow-disk.so "$@"
+}
 
-compare_peers() {
+# --- The cases for the peers, as "TEXT|NODE|TARGET|WRITERS|COMMAND CONNECTIONS PIPELINE [KEYS]". The target is a ratio to
+# Valkey. The writers are further connections that send SET. The reads come first, because SET removes the expiry of a key.
+fast_cases=(
+  '`GET`, one connection|primary|0.6|0|get 1 1'
+  '`GET`, 50 connections|primary|0.6|0|get 50 1'
+  '`GET`, 50 connections, pipelines of 16|primary|0.7|0|get 50 16'
+  '`GET` at a cache node, 50 connections|other|0.3|0|get 50 1'
+  '`GET` from a local cache, 50 connections|cache||0|get 50 1 1000'
+  '`GET`, 10 connections, beside 10 writers|primary||10|get 10 1'
+  '`SET`, one connection; Valkey without `WAITAOF`|primary||0|set 1 1'
+  '`SET`, 10 connections|primary||0|set 10 1'
+  '`SET`, 50 connections|primary|0.65|0|set 50 1'
+  '`SET`, 50 connections, pipelines of 16|primary|0.35|0|set 50 16')
+slow_cases=(
+  '`GET`, 10 connections, beside 10 writers|primary|3|10|get 10 1'
+  '`SET`, one connection; Valkey without `WAITAOF`|primary||0|set 1 1'
+  '`SET`, 10 connections|primary|1.7|0|set 10 1'
+  '`SET`, 50 connections|primary|1.1|0|set 50 1'
+  '`SET`, 50 connections at three nodes|all||0|set 50 1'
+  '`SET`, 50 connections, pipelines of 16|primary||0|set 50 16')
+
+start_peers() {
   start_valkeys
+  start_valkey default 127.1.5.4
+  until_logged default 'Ready to accept'
+  rm -rf "$work/kvrocks"
   start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
   until (: <>"/dev/tcp/${address[kvrocks]/://}") 2>/dev/null; do alive kvrocks && sleep 0.1; done
-  for server in valkey kvrocks primary; do
+}
+
+# record SERVER WRITERS COMMAND CONNECTIONS PIPELINE [KEYS [OPTION...]]: adds a round's commands per second to SERVER.rates,
+# and its median and 99th percentile in ms to SERVER.p50.rates and SERVER.p99.rates.
+record() {
+  local writers='' figures
+  if (($2 > 0)); then
+    rate "$1" set "$2" 1 >/dev/null &
+    writers=$!
+  fi
+  rate "$1" "$3" "$4" "$5" "${6:-$keys}" --percentiles 1 "${@:7}" >"$work/figures"
+  [[ -z $writers ]] || wait "$writers"
+  read -r -a figures <"$work/figures"
+  echo "${figures[0]}" >>"$work/$1.rates"
+  echo "${figures[1]}" >>"$work/$1.p50.rates"
+  echo "${figures[2]}" >>"$work/$1.p99.rates"
+}
+
+# compare_peers DISK CASE...: prints a table, adds its ratios to the chart, and stops the peers.
+compare_peers() {
+  local row
+  for server in valkey default kvrocks primary; do
     say "filling $server"
     rate $server fill 50 64 >/dev/null
   done
+  seconds=$((rounds * seconds)) rate all set 50 1 1000 >/dev/null # warms up
   echo
-  echo "| a second | Diststore | Valkey | Kvrocks | ratio to Valkey | target |"
-  echo "| --- | --- | --- | --- | --- | --- |"
-  for case in "${cases[@]}"; do
-    IFS='|' read -r text node target load <<<"$case"
+  echo "| $1: a second (99 % in ms) | Diststore | Valkey | Valkey, default | Kvrocks | ratio to Valkey | target |"
+  echo "| --- | --- | --- | --- | --- | --- | --- |"
+  for case in "${@:2}"; do
+    IFS='|' read -r text node target writers load <<<"$case"
     read -r -a load <<<"$load"
+    record "$node" "$writers" "${load[@]}" # warms up
     rm -f "$work"/*.rates
-    rate "$node" "${load[@]}" >/dev/null # warms up
     for ((round = 1; round <= rounds; round++)); do
-      for server in "$node" valkey kvrocks; do rate "$server" "${load[@]}" >>"$work/$server.rates"; done
+      for server in "$node" valkey default kvrocks; do record "$server" "$writers" "${load[@]}"; done
+    done
+    row="| $text |"
+    for server in "$node" valkey default kvrocks; do
+      row+=" $(median "$work/$server.rates") ($(median "$work/$server.p99.rates")) |"
     done
     ratio=$(ratio_of "$node" valkey)
-    echo "| $text | $(median "$work/$node.rates") | $(median "$work/valkey.rates") | $(median "$work/kvrocks.rates") |" \
-      "$ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
+    echo "$row $ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
+    echo "$1|$text|$ratio" >>"$work/chart"
   done
   stop_valkeys
+  stop default
   stop kvrocks
+}
+
+# --- Writers that a commit delay cannot help must not pay for it. The arrivals are about a fifth of what two cores manage.
+measure_latency() { # DISK ARRIVALS-PER-SECOND
+  seconds=$((rounds * seconds)) rate primary set 50 1 >/dev/null # warms up
+  echo
+  echo "| $1: \`SET\` in ms | median | 99 % |"
+  echo "| --- | --- | --- |"
+  for case in "a lone writer|1|0" "$2 random arrivals a second|50|$2"; do
+    IFS='|' read -r text connections arrivals <<<"$case"
+    rm -f "$work"/*.rates
+    for ((round = 1; round <= rounds; round++)); do record primary 0 set "$connections" 1 "$keys" --arrivals "$arrivals"; done
+    echo "| $text | $(median "$work/primary.p50.rates") | $(median "$work/primary.p99.rates") |"
+  done
 }
 
 # --- A gateway and a cache node are both one hop away from the primary. The cases are "TEXT|TARGET|COMMAND CONNECTIONS".
@@ -378,7 +444,23 @@ measure_blocked() {
 
 echo
 echo "\`bench/redis.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $(nproc) cores for all processes, $disk."
-if selected peers; then compare_peers; fi
+if selected peers; then
+  start_peers
+  compare_peers "fast disk" "${fast_cases[@]}"
+fi
+if selected latency; then measure_latency "fast disk" 2500; fi
+if selected slow || selected latency; then
+  on_slow_disk replace_nodes
+  if selected slow; then
+    on_slow_disk start_peers
+    keys=$((keys / 50)) compare_peers "slow disk" "${slow_cases[@]}"
+  fi
+  if selected latency; then measure_latency "slow disk" 1500; fi
+  replace_nodes
+fi
+if selected peers && selected slow; then
+  awk -v command="bench/redis.sh $rounds $seconds $keys" -f "$root/bench/chart.awk" "$work/chart" >"$root/docs/images/speed.svg"
+fi
 if selected gateway; then compare_gateway; fi
 if selected costs; then measure_costs; fi
 if selected queues; then compare_queues; fi

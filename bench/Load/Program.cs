@@ -16,9 +16,14 @@ const string Usage = """
     Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
         reads random entries out of the first --of that fill stored, and compares
     Diststore.Load redis --server ADDRESS:PORT,... --command NAME [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1] [--undo NAME]
+            [--arrivals N] [--percentiles 1]
         get and set use random keys; fill writes all of them, with an expiry; limit runs a rate limit's script on one key;
         lpush, rpop, hset, zadd, zrank and zscore use collections of --keys elements, which fill-list, fill-hash and fill-sorted write;
-        --waitaof ends each pipeline with WAITAOF; --undo alternates with another command, which is not measured; prints commands per second
+        --waitaof ends each pipeline with WAITAOF; --undo alternates with another command, which is not measured;
+        --arrivals sends N pipelines a second at random times, each on an idle connection; prints commands per second,
+        and with --percentiles the median and the 99th percentile of the pipelines' times in milliseconds
+    Diststore.Load skewed --urls URL,URL,... --masters NAME,NAME [--count N] [--of N] [--reads-per-write N]
+        reads --of keys by Zipf's law at node-1, node-2 and so on; prints the shares of local answers, and the fetches per 1,000 reads
     Diststore.Load list --get URL
         lists all keys; prints their number
     Diststore.Load long-keys|large|delete|expire --urls URL,URL,... --count N [--connections N] [--key-bytes N | --bytes N | --in SECONDS]
@@ -51,6 +56,7 @@ try
         "fill" => await Filling.FillAsync(arguments),
         "reads" => await Filling.ReadAsync(arguments),
         "redis" => RedisLoad.Run(arguments),
+        "skewed" => await SkewedReads.RunAsync(arguments),
         "list" => await Filling.ListAsync(arguments),
         "long-keys" => await Volume.LongKeysAsync(arguments),
         "large" => await Volume.LargeAsync(arguments),

@@ -29,6 +29,7 @@ internal sealed class RedisLoad
         "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n";
 
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan ArrivalTick = TimeSpan.FromMilliseconds(1); // Select cannot wait for less
 
     private readonly List<Socket> _sockets;
     private readonly int _keys;
@@ -39,6 +40,8 @@ internal sealed class RedisLoad
     private readonly int _numbersPerElement;
     private readonly byte[] _expected;
     private readonly byte[] _buffer;
+    private readonly int _arrivalsPerSecond; // 0 if each connection sends as soon as it has its reply
+    private readonly List<double> _milliseconds = []; // of each pipeline
     private int _nextKey;
 
     private RedisLoad(Arguments arguments, string command, List<Socket> sockets)
@@ -47,6 +50,7 @@ internal sealed class RedisLoad
         _keys = arguments.Number("keys", 1_000_000);
         _isFill = command.StartsWith("fill", StringComparison.Ordinal);
         _depth = arguments.Number("pipeline", 1);
+        _arrivalsPerSecond = arguments.Number("arrivals", 0);
 
         (string[] words, string reply) = TemplateOf(command, valueBytes: arguments.Number("bytes", 100));
         string request = string.Concat(Enumerable.Repeat(Encode(words), _depth));
@@ -87,7 +91,8 @@ internal sealed class RedisLoad
             double rate = arguments.All("undo") is [string undo]
                 ? load.MeasureInTurnsWith(new RedisLoad(arguments, undo, sockets), duration)
                 : load.Measure(duration);
-            Console.WriteLine(rate.ToString("F0", CultureInfo.InvariantCulture));
+            string percentiles = arguments.Number("percentiles", 0) == 1 ? load.FormatPercentiles() : "";
+            Console.WriteLine(rate.ToString("F0", CultureInfo.InvariantCulture) + percentiles);
             return 0;
         }
         finally
@@ -152,6 +157,14 @@ internal sealed class RedisLoad
         return reader.ReadLine()!;
     }
 
+    private string FormatPercentiles()
+    {
+        _milliseconds.Sort();
+        double median = _milliseconds[_milliseconds.Count / 2];
+        double high = _milliseconds[(int)(_milliseconds.Count * 0.99)];
+        return string.Create(CultureInfo.InvariantCulture, $" {median:F2} {high:F2}");
+    }
+
     private double Measure(TimeSpan duration)
     {
         var clock = Stopwatch.StartNew();
@@ -179,46 +192,60 @@ internal sealed class RedisLoad
     private long SendWhile(Func<long, bool> condition)
     {
         long sent = 0;
+        var clock = Stopwatch.StartNew();
+        TimeSpan nextArrival = TimeSpan.Zero;
+        var idle = new Stack<Socket>(_sockets); // as in a connection pool, the last one is used first
 
         // The connections that wait for a reply, with the number of its expected bytes that have arrived.
-        var waiting = new Dictionary<Socket, int>();
-        void Continue(Socket socket)
+        var waiting = new Dictionary<Socket, (TimeSpan SentAt, int Bytes)>();
+        void SendDuePipelines()
         {
-            if (!condition(sent))
+            while (condition(sent) && clock.Elapsed >= nextArrival && idle.TryPop(out Socket? socket))
             {
-                waiting.Remove(socket);
-                return;
+                waiting[socket] = (clock.Elapsed, Bytes: 0);
+                Send(socket);
+                sent += _depth;
+                nextArrival += NextGap();
             }
-
-            waiting[socket] = 0;
-            Send(socket);
-            sent += _depth;
         }
 
-        _sockets.ForEach(Continue);
         var readable = new List<Socket>();
-        while (waiting.Count > 0)
+        while (waiting.Count > 0 || condition(sent))
         {
+            SendDuePipelines();
+            bool waitsForReply = waiting.Count > 0 && (idle.Count == 0 || !condition(sent));
+            TimeSpan timeout = waitsForReply ? ReplyTimeout : ArrivalTick;
             readable.Clear();
-            readable.AddRange(waiting.Keys);
-            Socket.Select(readable, checkWrite: null, checkError: null, ReplyTimeout);
-            if (readable.Count == 0)
+            readable.AddRange(_sockets);
+            Socket.Select(readable, checkWrite: null, checkError: null, timeout);
+            if (readable.Count == 0 && waitsForReply)
             {
                 throw new IOException($"no reply within {ReplyTimeout}");
             }
 
             foreach (Socket socket in readable)
             {
-                waiting[socket] = Receive(socket, offset: waiting[socket]);
-                if (waiting[socket] == _expected.Length)
+                (TimeSpan sentAt, int bytes) = waiting.GetValueOrDefault(socket); // an idle one has been closed
+                bytes = Receive(socket, offset: bytes);
+                waiting[socket] = (sentAt, bytes);
+                if (bytes == _expected.Length)
                 {
-                    Continue(socket);
+                    _milliseconds.Add((clock.Elapsed - sentAt).TotalMilliseconds);
+                    waiting.Remove(socket);
+                    idle.Push(socket);
+                    SendDuePipelines();
                 }
             }
         }
 
         return sent;
     }
+
+    // Returns the time between two arrivals of a Poisson process.
+    private TimeSpan NextGap() =>
+        _arrivalsPerSecond == 0
+            ? TimeSpan.Zero
+            : TimeSpan.FromSeconds(-Math.Log(1 - Random.Shared.NextDouble()) / _arrivalsPerSecond);
 
     private void Send(Socket socket)
     {
