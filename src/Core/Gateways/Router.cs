@@ -178,7 +178,9 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
         return result.Reply;
     }
 
-    /// <summary>Like <c>ReadAsync</c>. Tries another node if one refuses with <see cref="RefusalCode.Unavailable"/>.</summary>
+    /// <summary>
+    /// Like <c>ReadAsync</c>. Tries another node if one refuses with <see cref="RefusalCode.Unavailable"/>.
+    /// </summary>
     public async ValueTask<Reply<T>> AskAsync<T>(Destination destination, Func<TNode, Task<Reply<T>>> call)
     {
         var result = await ReadAsync(destination, call, static reply => reply.Refusal?.Code != RefusalCode.Unavailable);

@@ -58,7 +58,8 @@ public interface IDiststore
 
     /// <summary>
     /// Returns each key's latest applied change after a position, in log order. If there is no such change, waits up to
-    /// <see cref="ChangesQuery.Wait"/>. After <see cref="RefusalCode.Gone"/>, the watcher must start over with a listing.
+    /// <see cref="ChangesQuery.Wait"/>. After <see cref="RefusalCode.Gone"/>, the watcher must start over with a
+    /// listing.
     /// </summary>
     ValueTask<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default);
 

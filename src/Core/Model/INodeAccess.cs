@@ -79,7 +79,9 @@ public interface INodeAccess
     string? NotReadyReason { get; }
 }
 
-/// <summary>A page of a node's keys, in order; at most about 1 MiB. It may be empty although more keys follow.</summary>
+/// <summary>
+/// A page of a node's keys, in order; at most about 1 MiB. It may be empty although more keys follow.
+/// </summary>
 /// <param name="Keys">The keys.</param>
 /// <param name="Next">Continue after this key; <see langword="null"/> if no keys follow.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keysresult")]

@@ -14,7 +14,9 @@ internal sealed class NodeFailure(NodeContext context, RoleManager roleManager, 
     /// <summary>True if the node has stopped because of an error. Thread-safe.</summary>
     public bool HasFailed => _hasFailed;
 
-    /// <summary>The last in-sync master cannot hand over its role, so it goes on read-only. Any other node stops.</summary>
+    /// <summary>
+    /// The last in-sync master cannot hand over its role, so it goes on read-only. Any other node stops.
+    /// </summary>
     public void OnWriteFailed(StoreFailedException reason)
     {
         if (roleManager.Primary?.TryContinueReadOnly(reason) != true)
@@ -38,7 +40,9 @@ internal sealed class NodeFailure(NodeContext context, RoleManager roleManager, 
         Stop(reason);
     }
 
-    /// <summary>Stops the node, as after a failed disk read: it must never report an unreadable key as missing.</summary>
+    /// <summary>
+    /// Stops the node, as after a failed disk read: it must never report an unreadable key as missing.
+    /// </summary>
     public void Stop(Exception reason)
     {
         if (_hasFailed || context.Stopping.IsCancellationRequested)

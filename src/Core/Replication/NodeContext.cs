@@ -117,7 +117,9 @@ internal sealed class NodeContext
     public NodeApi Node(string node) =>
         Relay is { } relay && relay.Primary == node ? Transport.NodeThrough(relay.Name, node) : Transport.Node(node);
 
-    /// <summary>Throws unless the caller runs on the node's scheduler. It costs one read of a thread's variable.</summary>
+    /// <summary>
+    /// Throws unless the caller runs on the node's scheduler. It costs one read of a thread's variable.
+    /// </summary>
     public void AssertOnScheduler()
     {
         if (!IsOnScheduler)

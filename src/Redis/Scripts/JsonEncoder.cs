@@ -6,8 +6,8 @@ using KeraLua;
 namespace Diststore.Redis.Scripts;
 
 /// <summary>
-/// The encoder of <c>cjson.lua</c>. <c>Utf8JsonWriter</c> cannot serve, because cjson accepts any bytes in a string, and
-/// has escapes of its own. An instance encodes one value.
+/// The encoder of <c>cjson.lua</c>. <c>Utf8JsonWriter</c> cannot serve, because cjson accepts any bytes in a string,
+/// and has escapes of its own. An instance encodes one value.
 /// </summary>
 internal sealed class JsonEncoder(Lua lua, LuaLimits limits)
 {

@@ -131,8 +131,8 @@ internal sealed class LuaLimits
     }
 
     /// <summary>
-    /// Returns a function that Lua can call. Its results are nil and the values that <paramref name="function"/> pushes,
-    /// or the message of a <see cref="ScriptException"/>. Any other exception stops the script.
+    /// Returns a function that Lua can call. Its results are nil and the values that <paramref name="function"/>
+    /// pushes, or the message of a <see cref="ScriptException"/>. Any other exception stops the script.
     /// </summary>
     public LuaFunction Export(Action function) =>
         _ =>

@@ -4,8 +4,8 @@ using KeraLua;
 namespace Diststore.Redis.Scripts;
 
 /// <summary>
-/// Reads tables for one call of a codec. It uses only raw access, because a metamethod could raise an error. Its methods
-/// throw <see cref="ScriptException"/> if Lua's stack is full.
+/// Reads tables for one call of a codec. It uses only raw access, because a metamethod could raise an error. Its
+/// methods throw <see cref="ScriptException"/> if Lua's stack is full.
 /// </summary>
 internal sealed class LuaTables(Lua lua, LuaLimits limits)
 {

@@ -21,8 +21,8 @@ internal sealed class Page(int height)
     private List<Item>? _items;
     private List<Page>? _children;
 
-    // The encoding of the items of a long leaf, once it was written. Splice keeps it up to date. Otherwise a script that
-    // changes an inline hash again and again would encode all its fields each time.
+    // The encoding of the items of a long leaf, once it was written. Splice keeps it up to date. Otherwise a script
+    // that changes an inline hash again and again would encode all its fields each time.
     private List<byte>? _encodedItems;
 
     public int Height => height;

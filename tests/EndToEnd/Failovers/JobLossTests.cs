@@ -12,9 +12,9 @@ namespace Diststore.EndToEnd.Tests.Failovers;
 /// enqueue was acknowledged must run. <c>DISTSTORE_JOBS</c> sets the number of jobs. Each queue has its own cluster,
 /// because the failed commands of one queue would keep the unacked pops of the others, and so hide their losses.
 /// <para>
-/// The scripts are in the folder <c>Redis/Scripts</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a port,
-/// the number of jobs, and the jobs per second. They append the id of each job to the files <c>acknowledged</c> and
-/// <c>ran</c>. After an error, a producer goes on with a new id. A worker appends its process id to <c>started</c>.
+/// The scripts are in the folder <c>Redis/Scripts</c>. Their arguments are <c>produce</c> or <c>work</c>, an address, a
+/// port, the number of jobs, and the jobs per second. They append the id of each job to the files <c>acknowledged</c>
+/// and <c>ran</c>. After an error, a producer goes on with a new id. A worker appends its process id to <c>started</c>.
 /// With <c>OWN_NODE_FAILS</c>, a script has the settings that the docs recommend for the failure of its own node.
 /// </para>
 /// </summary>

@@ -14,8 +14,8 @@ namespace Diststore.EndToEnd.Tests.Redis;
 /// <c>DISTSTORE_BACKLOG_PERCENT</c> scales the backlogs. <c>DISTSTORE_DJANGO_REDIS</c> names a folder with
 /// django-redis 6.
 /// <para>
-/// The scripts are in the folder <c>Redis/Scripts</c>. Their arguments are <c>fill</c> or <c>work</c>, an address, a port, and
-/// the size of the backlog. They print each result as a line that ends with its time, such as <c>(20 ms)</c>.
+/// The scripts are in the folder <c>Redis/Scripts</c>. Their arguments are <c>fill</c> or <c>work</c>, an address, a
+/// port, and the size of the backlog. They print each result as a line that ends with its time, such as <c>(20 ms)</c>.
 /// </para>
 /// </summary>
 [Trait("Category", "nightly")]

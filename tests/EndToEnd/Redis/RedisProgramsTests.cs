@@ -10,7 +10,8 @@ namespace Diststore.EndToEnd.Tests.Redis;
 
 /// <summary>
 /// Runs programs that were written for Redis against a real Redis and against a cluster. Only the address differs, and
-/// the output must be the same. The scripts are in the folder <c>Redis/Scripts</c>, and the .NET program is in <c>RedisApp</c>.
+/// the output must be the same. The scripts are in the folder <c>Redis/Scripts</c>, and the .NET program is in
+/// <c>RedisApp</c>.
 /// </summary>
 [Collection(nameof(Alone))]
 [Trait("Part", "redis")]

@@ -64,7 +64,9 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
         await WaitForJobsAsync(1);
     }
 
-    /// <summary>Waits until so many further jobs, and all earlier ones, have run. Fails if a program has exited.</summary>
+    /// <summary>
+    /// Waits until so many further jobs, and all earlier ones, have run. Fails if a program has exited.
+    /// </summary>
     public async Task WaitForJobsAsync(int count = JobsPerSecond)
     {
         int goal = Ids("acknowledged").Length + count;

@@ -86,7 +86,9 @@ internal static class FailoverScenarios
         return programs;
     }
 
-    /// <summary>Runs programs at the gateway and at two nodes under random faults. Each new process gets its own.</summary>
+    /// <summary>
+    /// Runs programs at the gateway and at two nodes under random faults. Each new process gets its own.
+    /// </summary>
     public static SimPrograms RunRandomFaults(int seed)
     {
         SimCluster cluster = StartCluster(seed);

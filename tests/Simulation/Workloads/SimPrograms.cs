@@ -75,7 +75,9 @@ internal sealed class SimPrograms(Pump pump)
         }
     }
 
-    /// <summary>Checks what the subscribers and the workers have got. The programs must have stopped a while ago.</summary>
+    /// <summary>
+    /// Checks what the subscribers and the workers have got. The programs must have stopped a while ago.
+    /// </summary>
     public void Check()
     {
         foreach (Subscriber subscriber in _subscribers)

@@ -31,7 +31,9 @@ public sealed record CommandRequest(
     [property: Id(5)] bool IsLarge = false
 ) : WriteRequest
 {
-    /// <summary>The <see cref="ExpectedCost"/> of a query that is probably cheap, but may take as long as it needs.</summary>
+    /// <summary>
+    /// The <see cref="ExpectedCost"/> of a query that is probably cheap, but may take as long as it needs.
+    /// </summary>
     public static TimeSpan MinCostAlone { get; } = TimeSpan.FromMilliseconds(1);
 
     /// <summary>The commands of all pipelines.</summary>

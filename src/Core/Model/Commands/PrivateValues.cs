@@ -6,7 +6,9 @@ namespace Diststore.Core.Model.Commands;
 /// </summary>
 internal sealed class PrivateValues
 {
-    /// <summary>The most bytes that are changed in place at once. Their former content is kept for a rollback.</summary>
+    /// <summary>
+    /// The most bytes that are changed in place at once. Their former content is kept for a rollback.
+    /// </summary>
     public const int MaxChangeBytes = 256;
 
     /// <summary>The approximate memory of a change, without its bytes.</summary>
@@ -26,7 +28,9 @@ internal sealed class PrivateValues
     /// <summary>Notes that the batch has taken all arrays.</summary>
     public void ShareAll() => _values.Clear();
 
-    /// <summary>Changes a private array. Returns false if it is shared, or too short, or the change is too long.</summary>
+    /// <summary>
+    /// Changes a private array. Returns false if it is shared, or too short, or the change is too long.
+    /// </summary>
     public bool TryOverwrite(byte[] value, int offset, ReadOnlySpan<byte> bytes)
     {
         if (bytes.Length > MaxChangeBytes || offset + bytes.Length > value.Length || !_values.Contains(value))

@@ -10,8 +10,8 @@ namespace Diststore.Core.Model.Protocol;
 public interface IMessageBus
 {
     /// <summary>
-    /// Sends a request to the <c>PubSubBroker</c> of the primary. Each request is safe to repeat. A poll is refused with
-    /// <see cref="RefusalCode.Gone"/> if the process may have missed messages.
+    /// Sends a request to the <c>PubSubBroker</c> of the primary. Each request is safe to repeat. A poll is refused
+    /// with <see cref="RefusalCode.Gone"/> if the process may have missed messages.
     /// </summary>
     ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request);
 }

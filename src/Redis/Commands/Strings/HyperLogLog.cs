@@ -46,7 +46,8 @@ internal sealed class HyperLogLog
         && context.Keys.PartOf(context.Key, offset: 0, EncodingAt + 1).SequenceEqual("HYLL\0"u8);
 
     /// <summary>
-    /// Adds an element to the first key, which is dense. Touches only its register, and returns whether that has changed.
+    /// Adds an element to the first key, which is dense. Touches only its register, and returns whether that has
+    /// changed.
     /// </summary>
     public static bool AddToDense(CommandContext context, ReadOnlySpan<byte> element)
     {

@@ -76,7 +76,9 @@ internal sealed class ClientPipelines(
         return outcome;
     }
 
-    /// <summary>Sends one command, and returns its result. Throws <see cref="CommandException"/> for an error.</summary>
+    /// <summary>
+    /// Sends one command, and returns its result. Throws <see cref="CommandException"/> for an error.
+    /// </summary>
     public async Task<PipelineResult> SendAloneAsync(Command command)
     {
         PipelineOutcome outcome = await SendAsync([command]);

@@ -10,7 +10,9 @@ namespace Diststore.Server.Redis.Cluster;
 /// </summary>
 /// <param name="time">The clock.</param>
 /// <param name="send">Sends a request.</param>
-/// <param name="delay">Delays the next request further; null for queries, which need no fsync. Guarded by the lock.</param>
+/// <param name="delay">
+/// Delays the next request further; null for queries, which need no fsync. Guarded by the lock.
+/// </param>
 internal sealed class PipelineCoalescer(
     TimeProvider time,
     Func<PipelineRequest, Task<RequestOutcome>> send,

@@ -22,10 +22,14 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// </summary>
     public static readonly TimeSpan Delayed = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A probe without an answer has failed after this time. <see cref="FailoverTimeout"/> is no less.</summary>
+    /// <summary>
+    /// A probe without an answer has failed after this time. <see cref="FailoverTimeout"/> is no less.
+    /// </summary>
     public static readonly TimeSpan Probe = TimeSpan.FromSeconds(3);
 
-    /// <summary>The time for which commands still run after their connection or their process has begun to end.</summary>
+    /// <summary>
+    /// The time for which commands still run after their connection or their process has begun to end.
+    /// </summary>
     public static readonly TimeSpan Drain = TimeSpan.FromSeconds(3);
 
     /// <summary>
@@ -46,6 +50,8 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// <summary>The deadline of a pop that is still held is postponed this often.</summary>
     public static readonly TimeSpan PopExtension = DeferredTask.AckTime / 2;
 
-    /// <summary>The longest wait of a command for any reason. It outlasts a large command and the pause after it.</summary>
+    /// <summary>
+    /// The longest wait of a command for any reason. It outlasts a large command and the pause after it.
+    /// </summary>
     public TimeSpan MaxWait => 2 * MaxCommandTime > FailoverTimeout ? 2 * MaxCommandTime : FailoverTimeout;
 }

@@ -12,7 +12,9 @@ internal static class CommandChecks
     public static bool JoinsMulti(this Session session, CommandSpec? spec) =>
         session.Multi is not null && !spec.Has(SessionFlags.ControlsMulti);
 
-    /// <summary>Throws if the client may not send a command now. Sets its keys, and its command for the engine.</summary>
+    /// <summary>
+    /// Throws if the client may not send a command now. Sets its keys, and its command for the engine.
+    /// </summary>
     public static void Check(Session session, QueuedCommand command)
     {
         byte[][] arguments = command.Arguments;

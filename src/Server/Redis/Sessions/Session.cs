@@ -126,7 +126,9 @@ internal sealed class Session : IPipelineClient
 
     public bool HasLeft() => Peer.Gone.IsCancellationRequested || Peer.IsSocketClosing?.Invoke() == true;
 
-    /// <summary>Counts the client as a subscriber. If there are too many, throws, and closes after that error.</summary>
+    /// <summary>
+    /// Counts the client as a subscriber. If there are too many, throws, and closes after that error.
+    /// </summary>
     public void BecomeSubscriber()
     {
         if (!Client.TryBecomeSubscriber())

@@ -9,7 +9,9 @@ using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis.PubSub;
 
-/// <summary>The setting of keyspace events, and their way to subscribers. The comparison checks each command's.</summary>
+/// <summary>
+/// The setting of keyspace events, and their way to subscribers. The comparison checks each command's.
+/// </summary>
 public sealed class KeyEventTests
 {
     private const string Set = "CONFIG SET notify-keyspace-events";

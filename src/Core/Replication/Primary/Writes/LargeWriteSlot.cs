@@ -21,8 +21,8 @@ internal sealed class LargeWriteSlot(NodeContext context)
     public TimeSpan TotalTime => _beganAt is { } beganAt ? _finishedTime + context.TimeSince(beganAt) : _finishedTime;
 
     /// <summary>
-    /// Returns whether a write must wait for the pause after the last large one. A repeated request need not, because it
-    /// may only ask for the outcome of the write that has caused the pause.
+    /// Returns whether a write must wait for the pause after the last large one. A repeated request need not, because
+    /// it may only ask for the outcome of the write that has caused the pause.
     /// </summary>
     public bool MustWait(WaitingWrite write) => write.IsLarge && !write.Request.IsRepeat && HasEndedWithin(_pause);
 

@@ -104,7 +104,9 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryRole primary)
         return write.Reply;
     }
 
-    /// <summary>Ends the wait of <see cref="NextAsync"/>, because a write has arrived or the role has changed.</summary>
+    /// <summary>
+    /// Ends the wait of <see cref="NextAsync"/>, because a write has arrived or the role has changed.
+    /// </summary>
     public void Wake() => _changed.NotifyAll();
 
     /// <summary>
