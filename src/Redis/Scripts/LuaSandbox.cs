@@ -88,7 +88,7 @@ internal sealed class LuaSandbox
             }
 
             _lua.GetGlobal("compile");
-            _lua.PushBuffer(source);
+            _lua.PushBytes(source);
             _limits.CallLua(arguments: 1, results: 3);
             if (!_lua.IsFunction(3))
             {

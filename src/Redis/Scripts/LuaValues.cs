@@ -23,7 +23,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
         lua.CreateTable(elements.Length, 0);
         for (int i = 0; i < elements.Length; i++)
         {
-            lua.PushBuffer(elements[i]);
+            lua.PushBytes(elements[i]);
             lua.RawSetInteger(-2, i + 1);
         }
     }
