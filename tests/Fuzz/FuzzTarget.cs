@@ -19,6 +19,7 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("redis", RedisTargets.ParseCommands),
         new("cjson", RedisTargets.ParseScriptJson),
         new("cmsgpack", RedisTargets.ParseScriptMessagePack),
+        new("lua-source", RedisTargets.ParseScriptSource),
         new("datagram", ClusterTargets.ParseDatagram),
         new("handshake", ClusterTargets.ParseHandshake),
         new("entry", ClusterTargets.ParseEntry),

@@ -1,11 +1,14 @@
 using System.Text;
+using System.Text.RegularExpressions;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Scripts;
 using Diststore.Server.Redis;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
+using KeraLua;
 
 namespace Diststore.Fuzz;
 
@@ -40,6 +43,43 @@ internal static class RedisTargets
     /// <summary>The input of <c>cmsgpack.unpack</c>.</summary>
     public static bool ParseScriptMessagePack(byte[] input) =>
         RoundTrip("local decode, encode = cmsgpack.unpack, cmsgpack.pack", input);
+
+    /// <summary>
+    /// The source of a script. The declarations of <c>arg</c> are the only change, and the compiler accepts the result
+    /// exactly if it accepts the source. In a string or a comment, the same bytes get no declaration.
+    /// </summary>
+    public static bool ParseScriptSource(byte[] input)
+    {
+        string source = Encoding.Latin1.GetString(input);
+        string declared = DeclareArg(source);
+        Assert.Equal(WithoutDeclarations(source), WithoutDeclarations(declared));
+
+        string level = new('=', source.Count(static character => character == '=') + 1);
+        string escaped = source.Replace("\\", "\\\\").Replace("'", "\\'").ReplaceLineEndings("\\\n");
+        string[] quotations = [$"[{level}[{source}]{level}]", $"--[{level}[{source}]{level}]\n", $"'{escaped}'"];
+        foreach (string quotation in quotations)
+        {
+            Assert.Equal(
+                $"function f(...){ImplicitArg.AsTable} return {quotation} .. arg end",
+                DeclareArg($"function f(...) return {quotation} .. arg end")
+            );
+        }
+
+        using var lua = new Lua(openLibs: false);
+        bool isValid = lua.LoadBuffer(input, "source", mode: "t") == LuaStatus.OK;
+        bool staysValid = lua.LoadBuffer(Encoding.Latin1.GetBytes(declared), "source", mode: "t") == LuaStatus.OK;
+
+        // The declaration is one more local variable, and one more level of nesting.
+        bool isAtLimit = isValid && !staysValid && Regex.IsMatch(lua.ToString(-1), "too many|overflow");
+        Assert.True(isValid == staysValid || isAtLimit, declared);
+        return isValid;
+    }
+
+    private static string DeclareArg(string source) =>
+        Encoding.Latin1.GetString(ImplicitArg.Declare(Encoding.Latin1.GetBytes(source)));
+
+    private static string WithoutDeclarations(string source) =>
+        source.Replace(ImplicitArg.AsTable, "").Replace(ImplicitArg.AsNil, "");
 
     // Decoding fails only with an error that a script can catch. What is decoded can be encoded, and decoded again.
     private static bool RoundTrip(string functions, byte[] input)

@@ -16,11 +16,12 @@ namespace Diststore.Redis.Tests;
 public sealed class ScriptFunctionTests
 {
     // Before you add a function of C, read its source: sandbox.lua says which work the limits cover.
-    private const string ReviewedNatives = "assert error getmetatable ipairs next pairs rawequal select type";
+    private const string ReviewedNatives = "assert error getmetatable next pairs rawequal select type";
 
     // Runs after the sandbox's files. Returns the names of a script's functions, with "=" before those of C.
     private const string Walk = """
         debug.sethook()
+        function declare_arg(source) return nil, source end
         local names, seen = {}, {}
         local function walk(value, name)
           if type(value) == 'function' then
@@ -100,6 +101,32 @@ public sealed class ScriptFunctionTests
     [InlineData("select('#', unpack({}, 1, 3 << 15)), select(299, unpack({[300] = 1}, 2, 301))", "98304 1 nil")]
     [InlineData("xpcall(function() error('a', 0) end, function(e) return e .. 'b' end)", "false ab")]
     [InlineData("#('x'):rep(3 << 20), #(''):rep(1e15)", "3145728 0")] // as large as the places for 131,072 keys
+    [InlineData("(function(...) return #arg, arg.n, arg[2] end)(7, 8)", "2 2 8")]
+    [InlineData("(function(a, ...) local select = 1 return arg.n, unpack(arg) end)(7, 8, nil)", "2 8")]
+    [InlineData("(function(...) if true then do end end return (function() return #arg end)() end)(7)", "1")]
+    [InlineData("(function(...) local n = #arg return n, (function(...) return arg, ... end)(9) end)(7)", "1 nil 9")]
+    [InlineData("(function(...) --[[ ... ]] return '...' .. [=[ end]=] .. #arg end)(7)", "... end1")]
+    [InlineData(
+        "loadstring('return function(...) return arg[1] end')()(7), (pcall(function() return arg end))",
+        "7 false"
+    )]
+    [InlineData("pcall(function(...)\n\nerror(arg[1])\nend, 'a')", "false user_script:8: a")]
+    [InlineData(
+        "tonumber('1000000000000001'), -99999999999999, table.concat({-123456789012345})",
+        "1e+15 -99999999999999 -1.2345678901234e+14"
+    )]
+    [InlineData("redis.call('echo', tonumber('1000000000000001'))", "1000000000000001")]
+    [InlineData("(function(goto) function goto:goto() return self.n end return goto:goto() end)({n = 7})", "7")]
+    [InlineData("cjson.decode(cjson.encode({goto = 7})).goto", "7")]
+    [InlineData(
+        "(function(t) local n = 0 for _ in ipairs(t) do n = n + 1 end return n end)(setmetatable({7}, {__index = {7, 8}}))",
+        "1"
+    )]
+    [InlineData("unpack(setmetatable({7}, {__index = {7, 8}}), 1, 2)", "7 nil")]
+    [InlineData(
+        "(function(t) t.x = 7 return t[1] end)(setmetatable({}, {__newindex = function(t, _, v) table.insert(t, v) end}))",
+        "7"
+    )]
     public void An_expression_returns(string expression, string expected)
     {
         string reply = Run(

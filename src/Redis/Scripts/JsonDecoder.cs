@@ -62,7 +62,7 @@ internal sealed class JsonDecoder(Lua lua, LuaLimits limits)
                 lua.NewTable();
                 for (int keys = 1; reader.Read() && reader.TokenType != JsonTokenType.EndObject; keys++)
                 {
-                    LuaLimits.CheckTableKeys(keys);
+                    limits.CheckTableKeys(keys);
                     lua.PushBytes(ReadString(ref reader));
                     reader.Read();
                     PushValue(ref reader);

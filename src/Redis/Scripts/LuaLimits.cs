@@ -15,12 +15,6 @@ namespace Diststore.Redis.Scripts;
 [SuppressMessage("Reliability", "CA1001", Justification = "The interpreter has a finalizer.")]
 internal sealed class LuaLimits
 {
-    /// <summary>
-    /// The most keys in one table, apart from its array part. If a table grows, one instruction inserts all its keys
-    /// again. A script can choose numbers that all collide then: 32,768 of them take 1.5 s.
-    /// </summary>
-    public const int MaxTableKeys = 1 << 14;
-
     // One instruction or call can read a whole string, at up to 15 ns for each byte. So strings have a limited length,
     // and the time is checked more often if a script has large blocks. A byte of a table or of the stack costs less.
     private const int MaxStringBytes = 17 << 20;
@@ -31,7 +25,6 @@ internal sealed class LuaLimits
     private const int LargeBlockBytes = 4096;
     private const int TableKeyBytes = 24; // see Node in lobject.h
 
-    private static readonly string TooManyKeys = $"a table has more than {MaxTableKeys} keys";
     private static readonly string TooLong = $"a string has more than {MaxStringBytes >> 20} MiB";
 
     // Static, because the interpreter's finalizer frees its memory when this object may be gone.
@@ -64,11 +57,11 @@ internal sealed class LuaLimits
     /// Throws if .NET would give a table too many keys. A script could replace them with numbers that collide when the
     /// table shrinks.
     /// </summary>
-    public static void CheckTableKeys(long keys)
+    public void CheckTableKeys(long keys)
     {
-        if (keys > MaxTableKeys)
+        if (keys > _limits.LuaTableKeys)
         {
-            throw new WorkLimitException(TooManyKeys);
+            throw TooManyKeys();
         }
     }
 
@@ -101,7 +94,6 @@ internal sealed class LuaLimits
     /// </summary>
     public void OnCalled(TimeSpan commandTime)
     {
-        _clock!.HasScriptCalled = true;
         if (!_limits.IsLarge)
         {
             _beganAt += commandTime;
@@ -240,17 +232,17 @@ internal sealed class LuaLimits
         CheckTime();
 
         // A new block without a type is the buffer of a userdata, or has the slots for 2^n keys of a table. A list
-        // that is created with exactly 3 * 2^n elements has such a size too, so it is refused from 49,152 on.
+        // that is created with exactly 3 * 2^n elements has such a size too, so it counts as twice as many keys.
         (long keys, long rest) = Math.DivRem(size, TableKeyBytes);
         bool isForKeys = type == LuaType.Nil && _lastCreated != LuaType.UserData && rest == 0 && long.IsPow2(keys);
-        if (_isInLua && isForKeys && keys > MaxTableKeys)
+        if (_isInLua && isForKeys && keys > _limits.LuaTableKeys)
         {
-            StopAtLimit(TooManyKeys);
+            Stop(TooManyKeys());
         }
 
         if (_isInLua && type == LuaType.String && size > MaxStringBytes)
         {
-            StopAtLimit(TooLong);
+            StopAtLimit(TooLong, LimitKind.Fixed);
         }
 
         long cost = type == LuaType.String ? size : size / TableCostDivisor;
@@ -275,9 +267,11 @@ internal sealed class LuaLimits
         }
     }
 
-    // A script without a call is not slow because of the data, so it gets no second attempt.
-    private void StopAtLimit(string reason, LimitKind kind = LimitKind.Fixed) =>
-        Stop(new WorkLimitException(reason, _clock!.HasScriptCalled || _limits.IsLarge ? kind : LimitKind.Fixed));
+    // No setting raises the limit of a large command.
+    private WorkLimitException TooManyKeys() =>
+        new($"a table has more than {_limits.LuaTableKeys} keys", _limits.IsLarge ? LimitKind.Fixed : LimitKind.Bytes);
+
+    private void StopAtLimit(string reason, LimitKind kind) => Stop(new WorkLimitException(reason, kind));
 
     // From now on, each instruction and each call fails. So pcall cannot keep the script running.
     private void Stop(Exception reason)

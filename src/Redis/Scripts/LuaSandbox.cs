@@ -47,6 +47,7 @@ internal sealed class LuaSandbox
         _lua.OpenLibs();
         Export("execute", Execute);
         Export("sha1hex", Digest);
+        Export("declare_arg", () => _lua.PushBytes(ImplicitArg.Declare(_lua.BytesAt(1))));
         Export("encode_json", () => new JsonEncoder(_lua, _limits).Encode());
         Export("decode_json", new JsonDecoder(_lua, _limits).Decode);
         Export("pack_msgpack", () => new MessagePackCodec(_lua, _limits).Pack());
@@ -63,6 +64,8 @@ internal sealed class LuaSandbox
 
             _lua.SetGlobal(name);
         }
+
+        _lua.AllowGotoAsName();
     }
 
     /// <summary>Returns whether <see cref="Run"/> can run a script without <see cref="Compile"/>.</summary>

@@ -34,6 +34,27 @@ internal static unsafe class LuaStrings
         }
     }
 
+    /// <summary>
+    /// Makes <c>goto</c> an ordinary name in all later sources, as in Lua 5.1. The compiler recognizes a reserved word
+    /// by a byte of its interned string, see <c>TString.extra</c> in <c>lobject.h</c>.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">This version of Lua has another layout.</exception>
+    public static void AllowGotoAsName(this Lua lua)
+    {
+        const int ExtraBeforeContents = 14;
+        const int NumberOfGoto = 10; // see RESERVED in llex.h
+
+        lua.PushBytes("goto"u8);
+        byte* reservedWord = ToLString(lua.Handle, -1, length: null) - ExtraBeforeContents;
+        if (*reservedWord != NumberOfGoto)
+        {
+            throw new InvalidOperationException("Lua's strings do not have the layout of Lua 5.4.");
+        }
+
+        *reservedWord = 0;
+        lua.Pop(1);
+    }
+
     [DllImport(Library, EntryPoint = "lua_tolstring")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
     private static extern byte* ToLString(nint state, int index, nuint* length);

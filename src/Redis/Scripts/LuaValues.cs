@@ -169,7 +169,7 @@ internal sealed class LuaValues(Lua lua, LuaLimits limits)
 
     private void PushMapOrSet(ref ReadOnlySpan<byte> replies, long count, bool isMap)
     {
-        LuaLimits.CheckTableKeys(count);
+        limits.CheckTableKeys(count);
         lua.NewTable();
         for (int i = 0; i < count; i++)
         {

@@ -242,7 +242,7 @@ internal sealed class MessagePackCodec(Lua lua, LuaLimits limits)
     private void PushMap(ref MessagePackReader reader, int depth)
     {
         int count = reader.ReadMapHeader();
-        LuaLimits.CheckTableKeys(count);
+        limits.CheckTableKeys(count);
         _tables.ReserveSlots();
         lua.CreateTable(elements: 0, count);
         for (int i = 0; i < count; i++)

@@ -3,6 +3,7 @@
 local convert = {}
 
 local MAX_EXACT_INTEGER = 1 << 53
+local MAX_PRINTED_INTEGER = 1e14 - 1 -- Lua 5.1 prints 14 digits
 local MAX_NUMBER_WORD_BYTES = 16
 local NUMBER_WORDS = { inf = math.huge, infinity = math.huge, nan = 0 / 0 }
 
@@ -65,7 +66,8 @@ function convert.integer(value, default)
 end
 
 function convert.to_text(value)
-  if number_type(value) == 'float' then
+  local kind = number_type(value)
+  if kind == 'float' or kind and (value > MAX_PRINTED_INTEGER or value < -MAX_PRINTED_INTEGER) then
     return string.format('%.14g', value)
   end
   return tostring(value)

@@ -10,7 +10,7 @@
 --   4. No code of a script runs while hooks are off: in a finalizer, or in the message handler for an error of a hook.
 -- A script cannot change what the next script sees, and none of its values outlive it.
 local MAX_SOURCE_BYTES = 256 << 10
-local MAX_JUMPS = 4000 -- the compiler resolves them in one step, which is quadratic
+local MAX_BREAKS = 4000 -- the compiler resolves them in one step, which is quadratic
 local SOURCE_PIECE_BYTES = 128
 local MAX_LEVELS_TO_SCRIPT = 20
 local CHUNK_NAME = '@user_script'
@@ -110,7 +110,7 @@ local globals = {
   assert = assert,
   error = error,
   getmetatable = getmetatable,
-  ipairs = ipairs,
+  ipairs = standard.ipairs,
   next = next,
   pairs = pairs,
   rawequal = rawequal,
@@ -186,7 +186,7 @@ function globals.setmetatable(values, metatable)
     return debug.setmetatable(values, nil)
   end
 
-  local copy = { __metatable = rawget(metatable, '__metatable') or metatable }
+  local copy = { __metatable = rawget(metatable, '__metatable') or metatable, is_of_script = true }
 
   -- A constructor often sets __index after it has called setmetatable.
   function copy.__index(object, key)
@@ -240,11 +240,11 @@ local function load_source(source, name)
     return nil, 'a script may have at most ' .. MAX_SOURCE_BYTES .. ' bytes'
   end
   local _, breaks = string.gsub(source, 'break', '')
-  local _, gotos = string.gsub(source, 'goto', '')
-  if breaks + gotos > MAX_JUMPS then
-    return nil, 'a script may have the words break and goto at most ' .. MAX_JUMPS .. ' times'
+  if breaks > MAX_BREAKS then
+    return nil, 'a script may have the word break at most ' .. MAX_BREAKS .. ' times'
   end
 
+  source = convert.results_of(declare_arg(source))
   local at = 1
   local function read_piece()
     at = at + SOURCE_PIECE_BYTES

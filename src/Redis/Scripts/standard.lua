@@ -6,6 +6,7 @@ local ELEMENTS_PER_STEP = 256
 local fail, normalize_number = convert.fail, convert.normalize_number
 local number, integer, text_of = convert.number, convert.integer, convert.text
 local type, select, number_type, move, min = type, select, math.type, table.move, math.min
+local metatable_of = debug.getmetatable
 
 -- Strings -------------------------------------------------------------------------------------------------------------
 
@@ -88,15 +89,35 @@ debug.setmetatable('', string_metatable)
 
 local tables = {}
 
-function tables.getn(list)
+-- Returns the list, or a view of it that bypasses the metatable of a script, because Lua 5.1's functions use raw access.
+-- The metatables of the read-only tables stay in effect.
+local function raw(list)
   if type(list) ~= 'table' then
     fail('bad argument (table expected, got %s)', type(list))
   end
-  return #list
+  local metatable = metatable_of(list)
+  if not (metatable and metatable.is_of_script) then
+    return list
+  end
+  return setmetatable({}, {
+    __index = function(_, index) return rawget(list, index) end,
+    __newindex = function(_, index, value) rawset(list, index, value) end,
+    __len = function() return #list end,
+    __metatable = false,
+  })
+end
+
+local function raw_ipairs(list)
+  return ipairs(raw(list))
+end
+
+function tables.getn(list)
+  return #raw(list)
 end
 
 function tables.insert(list, ...)
-  local length = tables.getn(list)
+  list = raw(list)
+  local length = #list
   local count = select('#', ...)
   if count == 1 then
     list[length + 1] = ...
@@ -119,7 +140,8 @@ function tables.insert(list, ...)
 end
 
 function tables.remove(list, position)
-  local length = tables.getn(list)
+  list = raw(list)
+  local length = #list
   position = integer(position, length)
   if position < 1 or position > length then
     return
@@ -134,7 +156,8 @@ function tables.remove(list, position)
 end
 
 local function unpack(list, first, last)
-  first, last = integer(first, 1), integer(last, tables.getn(list))
+  list = raw(list)
+  first, last = integer(first, 1), integer(last, #list)
   local count = last - first + 1
   if count <= ELEMENTS_PER_STEP then
     return table.unpack(list, first, last)
@@ -150,12 +173,12 @@ local function unpack(list, first, last)
 end
 
 function tables.sort(list, less)
-  tables.getn(list)
-  table.sort(list, less and function(a, b) return less(a, b) end or convert.is_less)
+  table.sort(raw(list), less and function(a, b) return less(a, b) end or convert.is_less)
 end
 
 function tables.concat(list, separator, first, last)
-  local length = tables.getn(list)
+  list = raw(list)
+  local length = #list
   local texts, count = {}, 0
   for i = integer(first, 1), integer(last, length) do
     count = count + 1
@@ -184,7 +207,8 @@ function tables.foreach(values, visit)
 end
 
 function tables.foreachi(list, visit)
-  for i = 1, tables.getn(list) do
+  list = raw(list)
+  for i = 1, #list do
     local result = visit(i, list[i])
     if result ~= nil then
       return result
@@ -265,4 +289,4 @@ function maths.randomseed(seed)
   math.randomseed(integer(seed))
 end
 
-return { string = strings, table = tables, math = maths, unpack = unpack }
+return { string = strings, table = tables, math = maths, unpack = unpack, ipairs = raw_ipairs }

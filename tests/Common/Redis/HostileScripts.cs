@@ -23,7 +23,7 @@ internal static class HostileScripts
         ($"xpcall({Forever}, {Forever})", Time),
         ($"for i = 1, 1e9 do setmetatable({{}}, {{__gc = {Forever}}}) end", Either),
         ("local t = {} setmetatable(t, {__call = t}) t()", "attempt to call"),
-        ("local t = {} setmetatable(t, {__index = t}) return unpack(t, 1, 9e5)", "ERR"),
+        ("local t = {} setmetatable(t, {__index = t}) return t[1]", "ERR"),
         ("while true do redis.pcall('incr', KEYS[1]) end", Either),
         ("local function f() return f() end f()", Time),
         ("local function f() return 1 + f() end f()", "ERR"),
@@ -55,7 +55,8 @@ internal static class HostileScripts
         ($"{Long}local t = {{}} for i = 1, 1e4 do t[i] = s end redis.call('rpush', KEYS[1], unpack(t))", Either),
         ($"{Long}for i = 1, 1e9 do redis.pcall('set', KEYS[1] .. i, s) end", Either),
         ("loadstring('local a return a' .. (' or a'):rep(5e4))", Time),
-        ("assert(loadstring(('goto a '):rep(3e4) .. '::a::'))", "break and goto"),
+        ("assert(loadstring('repeat ' .. ('break '):rep(3e4) .. 'until true'))", "the word break"),
+        ("while true do loadstring(('function(...) arg '):rep(1e4) .. ('end '):rep(1e4)) end", Either),
         ($"return {new string('(', 10_000)}1", "Error compiling script"),
         ($"return '{new string('x', 270_000)}'", "at most 262144 bytes"),
     ];

@@ -45,9 +45,6 @@ public sealed class CommandClock(TimeProvider time)
     /// </summary>
     public TimeSpan ScriptTime { get; set; }
 
-    /// <summary>True if a script of the current command has called a command.</summary>
-    public bool HasScriptCalled { get; set; }
-
     /// <summary>Returns the time of the current command so far.</summary>
     public TimeSpan Read()
     {
@@ -83,7 +80,6 @@ public sealed class CommandClock(TimeProvider time)
         _elapsed = TimeSpan.Zero;
         _longestGap = TimeSpan.Zero;
         ScriptTime = TimeSpan.Zero;
-        HasScriptCalled = false;
     }
 
     /// <summary>

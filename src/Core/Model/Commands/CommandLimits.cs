@@ -10,6 +10,10 @@ namespace Diststore.Core.Model.Commands;
 /// <param name="WrittenEntries">The number of those entries. Each is work for the store, however short it is.</param>
 /// <param name="ReadBytes">The size of the entries that it reads from the store.</param>
 /// <param name="LuaBytes">The memory for a script's data and garbage.</param>
+/// <param name="LuaTableKeys">
+/// The most keys in one table of a script, apart from its array part. If a table grows, one instruction inserts all its
+/// keys again. A script can choose numbers that all collide then: 32,768 of them take 1.5 s, and 131,072 take 24 s.
+/// </param>
 /// <param name="IsLarge">True for the limits of large commands.</param>
 public sealed record CommandLimits(
     TimeSpan Time,
@@ -18,6 +22,7 @@ public sealed record CommandLimits(
     int WrittenEntries,
     long ReadBytes,
     long LuaBytes,
+    int LuaTableKeys,
     bool IsLarge = false
 )
 {
@@ -29,10 +34,13 @@ public sealed record CommandLimits(
             WrittenBytes: 16 << 20,
             WrittenEntries: 32 << 10,
             ReadBytes: 32 << 20,
-            LuaBytes: 64 << 20
+            LuaBytes: 64 << 20,
+            LuaTableKeys: 1 << 14
         );
 
     /// <summary>Returns the limits of large commands for the two settings; null if the time is zero.</summary>
     public static CommandLimits? Large(TimeSpan time, long bytes) =>
-        time == TimeSpan.Zero ? null : new(time, time, bytes, int.MaxValue, 4 * bytes, 4 * bytes, IsLarge: true);
+        time == TimeSpan.Zero
+            ? null
+            : new(time, time, bytes, int.MaxValue, 4 * bytes, 4 * bytes, LuaTableKeys: 1 << 17, IsLarge: true);
 }

@@ -74,35 +74,31 @@ public sealed class LargeCommandTests
     }
 
     [Fact]
-    public async Task An_endless_script_gets_a_second_attempt_only_if_it_has_made_a_call()
+    public async Task An_endless_script_gets_a_second_attempt()
     {
         await using RedisTestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal($"{Stopped}it runs for more than 200 ms", await client.AskAsync(Eval("while true do end")));
-        Assert.Equal(0, _gate.LargeRuns);
         Assert.Equal(
             $"{Stopped}it runs for more than 300 ms (Redis:MaxCommandTime)",
             await client.AskAsync(Eval("redis.call('set', 'a', 1) while true do end"))
         );
         Assert.Empty(await server.KeysAsync());
-        Assert.Equal(":2", await client.AskAsync("SLOWLOG LEN"));
+        Assert.Equal(":1", await client.AskAsync("SLOWLOG LEN"));
     }
 
-    [Fact]
-    public async Task A_call_of_an_earlier_script_of_the_transaction_counts_too()
+    [Theory]
+    [InlineData("local t = {} for i = 100000, 1, -1 do t[i] = i end return #t", ":100000")]
+    [InlineData("local t = {} for i = 1, 20000 do t['name' .. i] = i end return t.name20000", ":20000")]
+    [InlineData("return #cjson.encode(cjson.decode('[' .. ('{},'):rep(1e3):rep(1500) .. '1]'))", ":4500003")]
+    [InlineData("local t = {} for i = 1, 131073 do t[-i] = i end", $"{Stopped}a table has more than 131072 keys")]
+    public async Task A_script_without_a_call_can_become_large(string script, string expected)
     {
-        await using RedisTestServer server = await StartAsync(maxTime: TimeSpan.FromMilliseconds(300));
+        await using RedisTestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync(
-            "MULTI",
-            Eval("redis.call('get', 'a')"),
-            Eval("while true do end"),
-            "EXEC"
-        );
-
-        Assert.EndsWith("(Redis:MaxCommandTime)", replies[^1], StringComparison.Ordinal);
+        Assert.Equal(expected, await client.AskAsync(Eval(script)));
+        Assert.Equal(1, _gate.LargeRuns);
     }
 
     [Fact]
