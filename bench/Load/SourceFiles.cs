@@ -5,7 +5,7 @@ namespace Diststore.Load;
 /// <summary>Selects the files to store.</summary>
 internal static class SourceFiles
 {
-    private const int MaxKeyBytes = 1024;
+    private const int MaxKeyBytes = 8192;
 
     /// <summary>
     /// Returns the paths of all regular files below the roots that are small enough, ordered by their UTF-8 bytes. With

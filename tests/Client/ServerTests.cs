@@ -112,7 +112,7 @@ public sealed partial class ServerTests : IAsyncLifetime
     [Fact]
     public async Task Invalid_keys_are_not_sent()
     {
-        foreach (string key in (string[])["", "a\0b", "\ud83d", new('a', 1_025), new('ä', 513)])
+        foreach (string key in (string[])["", "a\0b", "\ud83d", new('a', 8_193), new('ä', 4_097)])
         {
             await Assert.ThrowsAnyAsync<ArgumentException>(() => _client.GetAsync(key));
             await Assert.ThrowsAnyAsync<ArgumentException>(() => _client.PutAsync(key, "v"));
@@ -314,6 +314,18 @@ public sealed partial class ServerTests : IAsyncLifetime
         Assert.Equal(["漢+/%", null, "a", "a"], snapshot.Select(static entry => entry?.Key));
         Assert.Equal("n1", snapshot[0]!.Info.Node);
         Assert.Equal("text/plain; charset=utf-8", snapshot[2]!.ContentType);
+    }
+
+    [Fact]
+    public async Task Long_keys_that_exceed_one_request_are_read_in_several()
+    {
+        string[] keys = [.. Enumerable.Range(0, 400).Select(static i => $"{i}".PadLeft(4000, 'ä'))];
+        await _client.PutAsync(keys[^1], "last");
+
+        List<KeyValuePair<string, DiststoreEntry?>> many = await _client.GetManyAsync(keys).ToListAsync();
+
+        Assert.Equal(keys, many.Select(static pair => pair.Key));
+        Assert.Equal("last", many[^1].Value!.GetText());
     }
 
     [Fact]

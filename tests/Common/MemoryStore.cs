@@ -597,13 +597,22 @@ public sealed class MemoryStore : IStore
     {
         lock (_gate)
         {
+            int characters = 0;
             return new ValueTask<IReadOnlyList<EntryHeader>>([
                 .. _expiries
                     .TakeWhile(expiry => expiry.At <= now)
                     .Where(expiry => SystemKeys.TaskKindOf(expiry.Key) == kind)
                     .Take(limit)
+                    .TakeWhile(expiry => HasRoomFor(expiry.Key))
                     .Select(expiry => EntryHeader.Of(_entries[expiry.Key])),
             ]);
+
+            bool HasRoomFor(string key)
+            {
+                bool hasRoom = characters < KeyRules.MaxCharactersPerStep;
+                characters += key.Length;
+                return hasRoom;
+            }
         }
     }
 

@@ -45,8 +45,8 @@ public sealed class DatabaseTests
         );
         Assert.Equal("-ERR DB index is out of range", await client.AskAsync("SELECT 16"));
         Assert.StartsWith(
-            "-ERR the key is longer than 1024 bytes",
-            await client.AskAsync($"GET {new string('k', 1025)}"),
+            "-ERR the key is longer than 8192 bytes",
+            await client.AskAsync($"GET {new string('k', 8193)}"),
             StringComparison.Ordinal
         );
     }

@@ -6,7 +6,7 @@ namespace Diststore.Cli.Invocation;
 internal static class EntryOptions
 {
     public static Argument<string> Key() =>
-        new("key") { Description = "1 to 1,024 bytes of UTF-8. Slashes are allowed.", HelpName = "KEY" };
+        new("key") { Description = "1 to 8,192 bytes of UTF-8. Slashes are allowed.", HelpName = "KEY" };
 
     /// <summary>The option <c>--if-version</c>, parsed by <see cref="WriteConditions"/>.</summary>
     public static Option<string?> IfVersion() =>

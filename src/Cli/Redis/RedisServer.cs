@@ -19,7 +19,7 @@ internal sealed class RedisServer : IAsyncDisposable
     private const int DefaultDatabaseCount = 16;
 
     // A node takes every key up to this length, even if it has to escape each byte.
-    private const int SafeKeyBytes = 300;
+    private const int SafeKeyBytes = 2700;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 

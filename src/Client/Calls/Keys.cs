@@ -5,7 +5,7 @@ namespace Diststore.Client;
 /// <summary>Validates and encodes keys.</summary>
 internal static class Keys
 {
-    public const int MaxBytes = 1_024;
+    public const int MaxBytes = 8 * 1024;
 
     // Throws on unpaired surrogates, which have no UTF-8 encoding.
     private static readonly UTF8Encoding StrictUtf8 = new(

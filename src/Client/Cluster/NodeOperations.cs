@@ -7,9 +7,8 @@ namespace Diststore.Client;
 /// <summary>Operations on a single node. Writes with an unknown outcome are not retried.</summary>
 public sealed class NodeOperations
 {
-    // The limit for a line of the list of keys. A key has at most 1,024 bytes, and percent-encoding can triple its
-    // size.
-    private const int MaxLineBytes = 4 * 1024;
+    // The limit for a line of the list of keys. Percent-encoding can triple the size of a key.
+    private const int MaxLineBytes = 4 * Keys.MaxBytes;
 
     private readonly CallRunner _runner;
     private readonly EntryReads _reads;

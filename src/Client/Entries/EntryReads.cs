@@ -10,6 +10,9 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
     public const string KeyPath = "/v1/kv/";
     public const int MaxKeysPerRequest = 1_000;
 
+    // JSON can take six bytes for a character, and the body of a request has at most 8 MiB.
+    private const int MaxKeyCharactersPerRequest = 1024 * 1024;
+
     /// <summary>
     /// Reads a key from the route that begins with <paramref name="path"/>. <paramref name="operation"/> is the call's
     /// name in metrics.
@@ -134,12 +137,12 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
     {
         foreach (string[] chunk in keys.Chunk(MaxKeysPerRequest))
         {
-            // The server limits the size of a response, so a response may have the entries of only the first keys. The
-            // loop then requests the rest.
+            // The server limits the size of a request and of a response, so a response may have the entries of only the
+            // first keys. The loop then requests the rest.
             int keysRead = 0;
             while (keysRead < chunk.Length)
             {
-                DiststoreEntry?[] page = await ReadManyAsync(chunk[keysRead..], options, cancellationToken)
+                DiststoreEntry?[] page = await ReadManyAsync(KeysThatFit(chunk[keysRead..]), options, cancellationToken)
                     .ConfigureAwait(false);
                 foreach (DiststoreEntry? entry in page)
                 {
@@ -181,6 +184,18 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
         }
 
         return page;
+    }
+
+    private static string[] KeysThatFit(string[] keys)
+    {
+        int count = 0;
+        for (int characters = 0; count < keys.Length && characters < MaxKeyCharactersPerRequest; count++)
+        {
+            Keys.Check(keys[count]);
+            characters += keys[count].Length;
+        }
+
+        return keys[..count];
     }
 
     private Call CreateCall(string operation, HttpMethod method, string target, ReadOptions? options)

@@ -15,6 +15,9 @@ internal sealed class CacheAdmission(CacheTable table)
     /// <summary>The maximum number of remembered changes.</summary>
     private const int MaxChanges = 8192;
 
+    /// <summary>The maximum total length of their keys, in characters of two bytes.</summary>
+    internal const int MaxCharacters = 2 << 20;
+
     /// <summary>The maximum number of remembered deletes by prefix.</summary>
     internal const int MaxDeletes = 64;
 
@@ -24,6 +27,7 @@ internal sealed class CacheAdmission(CacheTable table)
     private readonly Dictionary<string, LogPosition> _latestVersions = [];
     private readonly Queue<ChangedKey> _changes = new();
     private readonly Queue<DeletedKeys> _deletes = new();
+    private int _characters; // of all keys in _changes
     private long _remembersAllAfterSequence; // _changes has every change with a higher sequence
     private LogPosition _unknownChangesThrough; // see OnUnknownChanges
 
@@ -82,13 +86,14 @@ internal sealed class CacheAdmission(CacheTable table)
             return;
         }
 
-        if (_changes.Count >= MaxChanges)
+        while (_changes.Count >= MaxChanges || _characters + change.Key.Length > MaxCharacters)
         {
             RemoveOldestChange();
         }
 
         _latestVersions[change.Key] = change.Version;
         _changes.Enqueue(change);
+        _characters += change.Key.Length;
     }
 
     /// <summary>
@@ -148,6 +153,7 @@ internal sealed class CacheAdmission(CacheTable table)
         table.Clear();
         _latestVersions.Clear();
         _changes.Clear();
+        _characters = 0;
         _deletes.Clear();
         CompleteThrough = null;
     }
@@ -167,6 +173,7 @@ internal sealed class CacheAdmission(CacheTable table)
     private void RemoveOldestChange()
     {
         ChangedKey oldest = _changes.Dequeue();
+        _characters -= oldest.Key.Length;
         _remembersAllAfterSequence = Math.Max(_remembersAllAfterSequence, oldest.Version.Sequence);
         // If the key has changed again since, _latestVersions holds the version of that newer change, and must keep it.
         if (_latestVersions.GetValueOrDefault(oldest.Key) == oldest.Version)

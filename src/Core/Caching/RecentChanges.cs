@@ -15,6 +15,9 @@ internal sealed class RecentChanges
     /// </summary>
     public const int MaxChanges = 1 << 15;
 
+    /// <summary>The maximum total length of their keys, in characters of two bytes.</summary>
+    public const int MaxCharacters = 8 << 20;
+
     private const int MaxPageChanges = 4096;
 
     // The limit for the total length of a page's keys. A page can exceed it by one key.
@@ -25,6 +28,7 @@ internal sealed class RecentChanges
     private ChangedKey[] _ring = []; // allocated for the first change
     private long _nextNumber; // the number of the next change
     private long _oldestNumber; // the number of the oldest change
+    private int _characters; // of all keys in _ring
     private long _completeAfterSequence; // all changes after this sequence are here
 
     public Guid Timeline { get; private set; }
@@ -35,10 +39,14 @@ internal sealed class RecentChanges
     /// <summary>Removes all changes and continues from a position.</summary>
     public void Reset(Guid timeline, LogPosition position)
     {
+        while (_oldestNumber < _nextNumber)
+        {
+            RemoveOldest();
+        }
+
         Timeline = timeline;
         End = position;
         _completeAfterSequence = position.Sequence;
-        _oldestNumber = _nextNumber;
     }
 
     /// <summary>
@@ -125,14 +133,23 @@ internal sealed class RecentChanges
             _ring = new ChangedKey[MaxChanges];
         }
 
-        if (_nextNumber - _oldestNumber == MaxChanges)
+        while (_nextNumber - _oldestNumber == MaxChanges || _characters + change.Key.Length > MaxCharacters)
         {
-            _completeAfterSequence = ChangeWithNumber(_oldestNumber).Version.Sequence;
-            _oldestNumber++;
+            RemoveOldest();
         }
 
         _ring[_nextNumber % MaxChanges] = change;
+        _characters += change.Key.Length;
         _nextNumber++;
+    }
+
+    private void RemoveOldest()
+    {
+        ChangedKey oldest = ChangeWithNumber(_oldestNumber);
+        _completeAfterSequence = oldest.Version.Sequence;
+        _characters -= oldest.Key.Length;
+        _ring[_oldestNumber % MaxChanges] = default; // frees the key
+        _oldestNumber++;
     }
 
     private ChangedKey ChangeWithNumber(long number) => _ring[number % MaxChanges];

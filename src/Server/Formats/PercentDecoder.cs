@@ -13,6 +13,7 @@ internal static class PercentDecoder
 {
     // A byte takes at most three characters, as in %2F.
     private const int MaxEncodedLength = 3 * KeyRules.MaxBytes;
+    private const int MaxStackBytes = 1024;
 
     /// <summary>Decodes in place. Returns the decoded length, or -1 if a <c>%</c> lacks its two hex digits.</summary>
     public static int DecodeInPlace(Span<byte> text, bool plusIsSpace)
@@ -78,10 +79,10 @@ internal static class PercentDecoder
             return true;
         }
 
-        // The text has at most MaxEncodedLength chars, and each becomes at most three bytes of UTF-8. The conversion
-        // loses nothing: Kestrel passes only ASCII, so the text has no unpaired surrogate.
-        Span<byte> bytes = stackalloc byte[3 * MaxEncodedLength];
-        int encodedLength = Encoding.UTF8.GetBytes(text, bytes);
+        // The conversion loses nothing: Kestrel passes only ASCII, so the text has no unpaired surrogate.
+        int encodedLength = Encoding.UTF8.GetByteCount(text);
+        Span<byte> bytes = encodedLength <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[encodedLength];
+        Encoding.UTF8.GetBytes(text, bytes);
         int length = DecodeInPlace(bytes[..encodedLength], plusIsSpace);
         if (length < 0)
         {

@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Net;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
@@ -30,9 +31,12 @@ namespace Diststore.Server.Http;
 /// <summary>Adds the HTTP API to a host. Both nodes and gateways use this class.</summary>
 public static class DiststoreHttp
 {
-    // The bytes that Kestrel reads ahead on each connection. They are enough for the longest request line, the longest
-    // headers and a part of the body. With the default size, 10,000 connections could use gigabytes.
-    private const int RequestBufferBytes = 32 * 1024;
+    // Percent-encoding can triple the length of a key, and the query of a listing has two keys: "prefix" and "after".
+    private const int MaxRequestLineBytes = (2 * 3 * KeyRules.MaxBytes) + (2 * 1024);
+
+    // The bytes that Kestrel reads ahead on each connection. It needs room for a whole request line. With the default
+    // size, 10,000 connections could use gigabytes.
+    private const int RequestBufferBytes = MaxRequestLineBytes + (2 * 1024);
 
     // The number of connections that the operating system queues until they are accepted. If the queue is full, a
     // client tries again only after a second or more. Linux lowers the number to net.core.somaxconn, which is 4,096 by
@@ -259,9 +263,7 @@ public static class DiststoreHttp
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxRequestBodySize = Math.Max(options.MaxFormBytes, JsonBody.MaxBytes);
-        // A percent-encoded key can have 3,072 characters, and the query of a listing can have two keys: "prefix" and
-        // "after".
-        kestrel.Limits.MaxRequestLineSize = 8 * 1024;
+        kestrel.Limits.MaxRequestLineSize = MaxRequestLineBytes;
         kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;
         kestrel.Limits.MaxResponseBufferSize = ClientPorts.ResponseBufferBytes;

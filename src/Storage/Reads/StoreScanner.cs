@@ -278,6 +278,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         lock (_expiryScanLock)
         {
             var headers = new List<EntryHeader>();
+            int characters = 0;
             long firstRowTicks = long.MaxValue;
             ExpiryScanWatermark expiryWatermark = rocksDb.ExpiryWatermarks[(int)kind];
             long startTicks = expiryWatermark.BeginScan();
@@ -291,7 +292,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
                 var indexKey = new RowReader(rows.Key[1..]);
                 long expiryTicks = indexKey.Long();
                 firstRowTicks = Math.Min(firstRowTicks, expiryTicks);
-                if (expiryTicks > now.UtcTicks)
+                if (expiryTicks > now.UtcTicks || characters >= KeyRules.MaxCharactersPerStep)
                 {
                     break;
                 }
@@ -313,6 +314,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
                 }
 
                 headers.Add(header);
+                characters += key.Length;
             }
 
             expiryWatermark.Raise(firstRowTicks);
@@ -322,7 +324,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
 
     // Returns the oldest tombstones that were ordered before `orderedBefore` and whose sequence is below `keepFrom`. A
     // learner still needs the tombstones from `keepFrom` on. The search begins at the key `from` of the tombstone
-    // index. If the step stops at MaxFoundRowsPerStep or MaxScannedRowsPerStep, `Next` is the `from` of the next step.
+    // index. If the step stops at one of its limits, `Next` is the `from` of the next step.
     public (List<AgedTombstone> Found, byte[]? Next) ReadTombstones(
         byte[]? from,
         DateTimeOffset orderedBefore,
@@ -331,15 +333,17 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
     {
         var found = new List<AgedTombstone>();
         int scannedRows = 0;
+        long scannedKeyBytes = 0;
         using RowIterator rows = rocksDb.Scan(ColumnFamily.Tombstones);
         for (rows.Seek(from ?? []); rows.IsValid; rows.Next())
         {
-            if (found.Count >= MaxFoundRowsPerStep || scannedRows >= MaxScannedRowsPerStep)
+            if (IsStepFull(found.Count, scannedRows, scannedKeyBytes))
             {
                 return (found, rows.Key.ToArray());
             }
 
             scannedRows++;
+            scannedKeyBytes += rows.Key.Length;
             var indexKey = new RowReader(rows.Key);
             long ticks = indexKey.Long();
             if (ticks >= orderedBefore.UtcTicks)
@@ -363,6 +367,7 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
     {
         var found = new List<ExpiredIdempotencyRow>();
         int scannedRows = 0;
+        long scannedKeyBytes = 0;
         long lastScannedSequence = purge.After;
         using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes);
         for (SeekNumber(rows, purge.After + 1); rows.IsValid; rows.Next())
@@ -374,15 +379,14 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
                 break;
             }
 
-            bool isStepFull = found.Count >= MaxFoundRowsPerStep || scannedRows >= MaxScannedRowsPerStep;
-
             // The next step begins after the returned sequence. So a step ends only after all rows of a sequence.
-            if (isStepFull && sequence > lastScannedSequence)
+            if (IsStepFull(found.Count, scannedRows, scannedKeyBytes) && sequence > lastScannedSequence)
             {
                 return (found, lastScannedSequence);
             }
 
             scannedRows++;
+            scannedKeyBytes += rows.Key.Length;
             lastScannedSequence = sequence;
             if (!RowFormat.IsSystemKey(indexKey.Rest))
             {
@@ -398,6 +402,11 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
 
         return (found, purge.End);
     }
+
+    private static bool IsStepFull(int foundRows, int scannedRows, long scannedKeyBytes) =>
+        foundRows >= MaxFoundRowsPerStep
+        || scannedRows >= MaxScannedRowsPerStep
+        || scannedKeyBytes >= KeyRules.MaxCharactersPerStep;
 
     // Moves to the first row whose key is greater than `after`, and not less than `first`.
     private static void SeekPast(RowIterator rows, string? after, ReadOnlySpan<byte> first = default)

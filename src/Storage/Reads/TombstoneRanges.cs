@@ -15,25 +15,31 @@ internal sealed class TombstoneRanges
     // A range is not remembered if more keys were created during its scan.
     private const int MaxCreatedKeys = 4096;
 
-    private readonly Lock _lock = new();
-    private readonly SortedSet<Range> _ranges = new(Comparer<Range>.Create(Compare)); // guarded by _lock
+    // Limits the total length of the keys of the ranges and, separately, of the created keys, in the same way.
+    private const int MaxCharacters = 2 << 20;
+
+    private readonly Lock _lock = new(); // guards all other fields
+    private readonly SortedSet<Range> _ranges = new(Comparer<Range>.Create(Compare));
     private readonly (string Key, long After)[] _created = new (string, long)[MaxCreatedKeys]; // a ring buffer
-    private long _createdCount; // guarded by _lock, as is _created
-    private long _forgottenAfter = -1; // of the last key that has left _created; guarded by _lock
+    private long _createdCount;
+    private long _forgottenCount; // of the created keys
+    private long _forgottenAfter = -1; // of the last key that has left _created
+    private int _createdCharacters;
+    private int _rangeCharacters;
 
     /// <summary>Records that the write after a sequence creates a key. Call it before that write.</summary>
     public void OnCreating(string key, long after)
     {
         lock (_lock)
         {
-            long slot = _createdCount % MaxCreatedKeys;
-            if (_createdCount >= MaxCreatedKeys)
+            while (_createdCount - _forgottenCount == MaxCreatedKeys || _createdCharacters > MaxCharacters)
             {
-                _forgottenAfter = _created[slot].After;
+                ForgetOldestCreatedKey();
             }
 
-            _created[slot] = (key, after);
+            _created[_createdCount % MaxCreatedKeys] = (key, after);
             _createdCount++;
+            _createdCharacters += key.Length;
             SplitAt(key);
         }
     }
@@ -49,12 +55,13 @@ internal sealed class TombstoneRanges
             }
 
             var range = new Range(start, end, snapshot);
-            while (!_ranges.Add(range))
+            while (_ranges.TryGetValue(range, out Range overlapping))
             {
-                _ranges.Remove(range);
+                Remove(overlapping);
             }
 
-            for (long i = _createdCount - 1; i >= Math.Max(0, _createdCount - MaxCreatedKeys); i--)
+            Insert(range);
+            for (long i = _createdCount - 1; i >= _forgottenCount; i--)
             {
                 (string key, long after) = _created[i % MaxCreatedKeys];
                 if (after < snapshot)
@@ -98,19 +105,41 @@ internal sealed class TombstoneRanges
     {
         if (_ranges.TryGetValue(new Range(key, key), out Range range))
         {
-            _ranges.Remove(range);
-            _ranges.Add(range with { End = key });
-            _ranges.Add(range with { Start = key });
+            Remove(range);
+            Insert(range with { End = key });
+            Insert(range with { Start = key });
             ForgetIfFull();
         }
     }
 
+    private void Insert(Range range)
+    {
+        _ranges.Add(range);
+        _rangeCharacters += range.Start.Length + range.End.Length;
+    }
+
+    private void Remove(Range range)
+    {
+        _ranges.Remove(range);
+        _rangeCharacters -= range.Start.Length + range.End.Length;
+    }
+
     private void ForgetIfFull()
     {
-        if (_ranges.Count > MaxRanges)
+        if (_ranges.Count > MaxRanges || _rangeCharacters > MaxCharacters)
         {
             _ranges.Clear();
+            _rangeCharacters = 0;
         }
+    }
+
+    private void ForgetOldestCreatedKey()
+    {
+        long slot = _forgottenCount % MaxCreatedKeys;
+        _forgottenAfter = _created[slot].After;
+        _createdCharacters -= _created[slot].Key.Length;
+        _created[slot] = default;
+        _forgottenCount++;
     }
 
     private readonly record struct Range(string Start, string End, long Since = 0);

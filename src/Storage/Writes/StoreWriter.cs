@@ -414,6 +414,7 @@ internal sealed class StoreWriter(
 
         int scanned = 0;
         int removed = 0;
+        int removedCharacters = 0;
         byte[]? startKey = cleanup.ResumeKey ?? afterKey;
         using RowIterator entryRows = rocksDb.Scan(ColumnFamily.Entries);
         for (entryRows.Seek(startKey ?? []); entryRows.IsValid; entryRows.Next())
@@ -428,7 +429,8 @@ internal sealed class StoreWriter(
                 continue;
             }
 
-            if (removed >= MaxRemovedEntries || scanned >= MaxScannedRows)
+            bool hasRemovedEnough = removed >= MaxRemovedEntries || removedCharacters >= KeyRules.MaxCharactersPerStep;
+            if (hasRemovedEnough || scanned >= MaxScannedRows)
             {
                 cleanup.ResumeKey = entryRows.Key.ToArray();
                 return false;
@@ -445,6 +447,7 @@ internal sealed class StoreWriter(
             {
                 rows.Remove(key, ExistingRow.Entry(metadata));
                 removed++;
+                removedCharacters += key.Length;
             }
         }
 

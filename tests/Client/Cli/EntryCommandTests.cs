@@ -204,7 +204,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [Fact]
     public async Task A_key_is_not_empty() =>
         Assert.Equal(
-            (2, "diststore: the key must be 1 to 1024 bytes of UTF-8, but has 0\n"),
+            (2, "diststore: the key must be 1 to 8192 bytes of UTF-8, but has 0\n"),
             Failed(await CliRun.OfAsync(_server, "put", "", "v"))
         );
 

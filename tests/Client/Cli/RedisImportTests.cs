@@ -187,7 +187,7 @@ public sealed partial class RedisImportTests
         await SendAsync(
             redis.Port,
             $"SET {new string('k', 1024)} {new string('x', 4 * MiB)}",
-            $"SET {new string('k', 1025)} 1",
+            $"SET {new string('k', 8193)} 1",
             $"SET {new string('\u00ff', 400)} 1",
             $"SET string {new string('x', (4 * MiB) + 1)}",
             $"RPUSH list {Numbers(1000)} {new string('x', (4 * MiB) + 1)}",
@@ -217,7 +217,7 @@ public sealed partial class RedisImportTests
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
         await SendAsync(
             redis.Port,
-            $"MSET stays 1 done 1 {new string('k', 1025)} 1",
+            $"MSET stays 1 done 1 {new string('k', 8193)} 1",
             $"SETRANGE string {5 * MiB} x",
             $"RPUSH list a {new string('x', 5 * MiB)}",
             "SET far 1 EXAT 253402300800",

@@ -259,7 +259,7 @@ public sealed class TransferTests : IAsyncLifetime
     [InlineData("{\"key\":\"k\",\"key\":\"l\",\"text\":\"\"}", "a duplicate member")]
     [InlineData("{\"key\":\"k\",\"value\":\"?\"}", "not valid Base64")]
     [InlineData("{\"key\":\"k\",\"text\":\"\\ud800\"}", "")]
-    [InlineData("{\"key\":\"\",\"text\":\"\"}", "1 to 1024 bytes")]
+    [InlineData("{\"key\":\"\",\"text\":\"\"}", "1 to 8192 bytes")]
     [InlineData("{\"key\":\"\\u0000\",\"text\":\"\"}", "NUL")]
     [InlineData("{\"key\":\"k\",\"text\":\"\",\"expiresAt\":\"soon\"}", "not a time")]
     [InlineData("{\"key\":\"k\",\"text\":\"\",\"color\":1}", "'color'")]

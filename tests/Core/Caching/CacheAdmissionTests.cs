@@ -70,6 +70,32 @@ public sealed class CacheAdmissionTests
     }
 
     [Fact]
+    public void Changes_of_long_keys_are_forgotten_earlier()
+    {
+        const int Count = (CacheAdmission.MaxCharacters / KeyRules.MaxBytes) + 1;
+        ChangedKey[] changes =
+        [
+            .. Enumerable
+                .Range(11, Count)
+                .Select(static i => new ChangedKey($"{i}".PadLeft(KeyRules.MaxBytes), new LogPosition(3, i))),
+        ];
+
+        _admission.Advance(
+            new InvalidationPage(
+                Timeline,
+                [.. changes],
+                changes[^1].Version,
+                IsComplete: true,
+                RequiresReset: false,
+                default
+            )
+        );
+
+        Assert.False(_admission.TryAdd(Value(3, 7), Timeline, new LogPosition(3, 10), timeToLive: null));
+        Assert.True(_admission.TryAdd(Value(3, 7), Timeline, new LogPosition(3, 11), timeToLive: null));
+    }
+
+    [Fact]
     public void Nothing_is_kept_before_the_first_response()
     {
         var none = new CacheAdmission(_cache);

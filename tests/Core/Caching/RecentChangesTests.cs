@@ -62,6 +62,19 @@ public sealed class RecentChangesTests
     }
 
     [Fact]
+    public void The_length_of_the_keys_is_limited()
+    {
+        string key = new('k', KeyRules.MaxBytes);
+        for (int i = 0; i < (RecentChanges.MaxCharacters / key.Length) + 10; i++)
+        {
+            _changes.Add([Change(101 + i) with { Key = key }], new LogPosition(1, 101 + i));
+        }
+
+        Assert.True(PageAfter(109).RequiresReset);
+        Assert.Equal(111, After(110)[0]);
+    }
+
+    [Fact]
     public void Pages_continue_until_all_changes_are_known()
     {
         const int Count = 10_000;

@@ -30,7 +30,7 @@ public sealed class DatagramCodecTests
             Gen.OneOf(Gen.Const("a"), Gen.Const("é"), Gen.Const("\uFFFD"), Gen.Const("\U0010FFFF"))
                 .Array[1, 256]
                 .Select(string.Concat),
-            Gen.Int[1, KeyRules.MaxBytes].Select(length => new string('x', length))
+            Gen.Int[1, DatagramCodec.MaxKeyBytes].Select(length => new string('x', length))
         );
 
     [Fact]
@@ -123,7 +123,7 @@ public sealed class DatagramCodecTests
     public void The_longest_key_fits_with_an_hmac()
     {
         byte[] buffer = Buffer();
-        string key = string.Concat(Enumerable.Repeat("\U0010FFFF", KeyRules.MaxBytes / 4));
+        string key = string.Concat(Enumerable.Repeat("\U0010FFFF", DatagramCodec.MaxKeyBytes / 4));
 
         int length = DatagramCodec.WriteWhoHas(buffer, ClusterKey, 1, 2, key, includingLocalOnly: true);
         Assert.Equal(key, Read(buffer, length, ClusterKey).Key);
@@ -202,13 +202,13 @@ public sealed class DatagramCodecTests
     {
         byte[] buffer = Buffer();
         Assert.Throws<ArgumentOutOfRangeException>(() =>
-            DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', KeyRules.MaxBytes + 1), false)
+            DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', DatagramCodec.MaxKeyBytes + 1), false)
         );
 
-        DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', KeyRules.MaxBytes), false);
+        DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', DatagramCodec.MaxKeyBytes), false);
         (buffer[Header + 1], buffer[Header + 2]) = (4, 1);
-        buffer[Header + 3 + KeyRules.MaxBytes] = (byte)'x';
-        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, Header + 3 + KeyRules.MaxBytes + 1), NoKey, out _));
+        buffer[Header + 3 + DatagramCodec.MaxKeyBytes] = (byte)'x';
+        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, Header + 3 + DatagramCodec.MaxKeyBytes + 1), NoKey, out _));
     }
 
     [Fact]

@@ -53,15 +53,15 @@ public sealed class KeyTests
     }
 
     [Theory]
-    [InlineData("x", 1024)]
-    [InlineData("é", 512)]
-    [InlineData("\uFFFD", 341)]
-    [InlineData("\U00010000", 256)]
+    [InlineData("x", 8192)]
+    [InlineData("é", 4096)]
+    [InlineData("\uFFFD", 2730)]
+    [InlineData("\U00010000", 2048)]
     public void The_longest_key_is_counted_in_bytes(string rune, int most)
     {
         Assert.Null(KeyRules.FindError(string.Concat(Enumerable.Repeat(rune, most))));
         Assert.Contains(
-            "1024 bytes",
+            "8192 bytes",
             KeyRules.FindError(string.Concat(Enumerable.Repeat(rune, most + 1))),
             StringComparison.Ordinal
         );

@@ -37,7 +37,7 @@ public sealed class WireTests
         ("GET", "/v1/kv/a%2", 400),
         ("GET", "/v1/kv/%C3%28", 400),
         ("GET", "/get/", 400),
-        ("GET", "/v1/kv/" + new string('k', 1025), 400),
+        ("GET", "/v1/kv/" + new string('k', 8193), 400),
         ("LINK", "/v1/kv/a", 405),
         ("GET", "/getlocal/a?node=nobody", 404),
         ("GET", "/no/such/route", 404),

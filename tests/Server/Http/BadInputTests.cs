@@ -34,8 +34,8 @@ public sealed class BadInputTests : IAsyncLifetime
                 ("%zz", "percent-encoding"),
                 ("%4", "percent-encoding"),
                 ("%ff", "UTF-8"),
-                (new string('x', 1025), "1024 bytes"),
-                (string.Concat(Enumerable.Repeat("%61", 1025)), "1024 bytes"),
+                (new string('x', 8193), "8192 bytes"),
+                (string.Concat(Enumerable.Repeat("%61", 8193)), "8192 bytes"),
                 ("a#b", "%23"),
                 ("k?nonsense=1", "nonsense"),
             }
@@ -100,12 +100,12 @@ public sealed class BadInputTests : IAsyncLifetime
                 ("key", "key is empty"),
                 ("key=a%00b", "key contains NUL"),
                 ("key=%ff", "UTF-8"),
-                ("key=" + new string('x', 1025), "1024 bytes"),
+                ("key=" + new string('x', 8193), "8192 bytes"),
                 ("key=a&key=b", "twice"),
                 ("prefix=%00", "prefix contains NUL"),
                 ("prefix=%ff", "UTF-8"),
                 ("prefix=%zz", "percent-encoding"),
-                ("prefix=" + new string('x', 1025), "1024 bytes"),
+                ("prefix=" + new string('x', 8193), "8192 bytes"),
                 ("values=maybe", "values takes true or false"),
                 ("values=", "values takes true or false"),
             }
@@ -163,7 +163,7 @@ public sealed class BadInputTests : IAsyncLifetime
         Assert.Equal(400, (await _server.SendAsync("PUT", "/v1/kv/a%00b")).Status);
         Assert.Equal(400, (await _server.SendAsync("POST", "/%00")).Status);
         Assert.Equal(400, (await _server.SendAsync("GET", "/get/\u00e4")).Status);
-        Assert.Equal(414, (await _server.SendAsync("GET", "/get/" + new string('x', 9000))).Status);
+        Assert.Equal(414, (await _server.SendAsync("GET", "/get/" + new string('x', 52_000))).Status);
     }
 
     [Theory]

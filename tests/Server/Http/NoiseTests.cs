@@ -158,7 +158,7 @@ public sealed class NoiseTests(ITestOutputHelper output)
             "http://x/get/k",
             "http://x",
             "x:80",
-            "/v1/kv/" + new string('k', 1025),
+            "/v1/kv/" + new string('k', 8193),
             "/k?" + new string('a', 9000)
         );
 

@@ -105,7 +105,7 @@ public sealed class RoutesTests : IAsyncLifetime
     {
         string target = string.Concat(Enumerable.Repeat("%C3%A4", KeyRules.MaxBytes / 2));
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/" + target, body: "v")).Status);
-        Assert.Equal(200, (await _server.SendAsync("GET", $"/v1/kv?prefix={target}&after=")).Status);
+        Assert.Equal(200, (await _server.SendAsync("GET", $"/v1/kv?prefix={target}&after={target}")).Status);
         Assert.Equal("v", (await _server.SendAsync("GET", "/get/" + target)).Body);
     }
 

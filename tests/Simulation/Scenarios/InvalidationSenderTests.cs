@@ -69,6 +69,23 @@ public sealed class InvalidationSenderTests
         Assert.Equal(keys, _datagrams.SelectMany(static sent => sent.Keys));
     }
 
+    [Fact]
+    public void A_key_that_does_not_fit_is_left_to_the_primary_and_to_the_polls()
+    {
+        string longKey = new('k', KeyRules.MaxBytes);
+        SimNode cacheNode = _cluster.Nodes.Except(_cluster.Masters).Single();
+        Write(Transaction.Of(new Write(longKey, [1])));
+        Assert.Equal([1], Read());
+
+        Write(new Transaction([new Write(longKey, [2]), new Write("short", [1])], []));
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+
+        Assert.Equal(["short"], Assert.Single(_datagrams).Keys);
+        Assert.Equal([2], Read());
+
+        byte[] Read() => _cluster.Call(cacheNode, node => node.GetAsync(longKey, default).AsTask()).Entry!.Value!;
+    }
+
     private WriteResult Write(Transaction transaction)
     {
         WriteResult result = _cluster.Call(_primary, node => node.WriteAsync(transaction));

@@ -39,6 +39,17 @@ public abstract partial class StoreContract
     }
 
     [Fact]
+    public async Task Fewer_expired_entries_are_returned_if_their_keys_are_long()
+    {
+        const int PerStep = KeyRules.MaxCharactersPerStep / KeyRules.MaxBytes;
+        await ApplyAsync([
+            .. Enumerable.Range(0, 2 * PerStep).Select(i => Mortal($"{i}".PadLeft(KeyRules.MaxBytes), 1)),
+        ]);
+
+        Assert.Equal(PerStep, (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 1000)).Count);
+    }
+
+    [Fact]
     public async Task Pending_and_local_only_entries_do_not_expire()
     {
         await Store.PutLocalOnlyAsync(Mortal("local", 1));

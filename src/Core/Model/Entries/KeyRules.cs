@@ -2,11 +2,17 @@ using System.Text;
 
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>The rules for keys: 1 to 1,024 bytes of UTF-8, without NUL.</summary>
+/// <summary>The rules for keys: 1 to 8,192 bytes of UTF-8, without NUL.</summary>
 public static class KeyRules
 {
     /// <summary>The maximum length of a key, in bytes of UTF-8.</summary>
-    public const int MaxBytes = 1024;
+    public const int MaxBytes = 8 << 10;
+
+    /// <summary>
+    /// The total length of keys, in characters, at which a step of background work ends. A limit on their number is not
+    /// enough, because a thousand long keys would delay the writes of clients.
+    /// </summary>
+    public const int MaxCharactersPerStep = 512 << 10;
 
     /// <summary>Returns an error message for the caller, or <see langword="null"/> if the key is valid.</summary>
     public static string? FindError(string key)

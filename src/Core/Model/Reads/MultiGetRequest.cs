@@ -16,14 +16,14 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     /// </summary>
     public const int MaxValueBytes = 8 << 20;
 
-    // The maximum of Entry.SizeBytes without the value, plus 256 bytes for the longest media type.
-    private const int MaxOverheadBytes = Entry.OverheadBytes + (sizeof(char) * KeyRules.MaxBytes) + 256;
+    private const int MaxMediaTypeBytes = 256;
 
     /// <summary>
     /// Converts a limit for the total size of the values into a limit for the total size of the whole entries. The
     /// conversion adds the largest possible overhead for each key.
     /// </summary>
-    internal long EntryBytesFor(long valueBytes) => valueBytes + ((long)Keys.Length * MaxOverheadBytes);
+    internal long EntryBytesFor(long valueBytes) =>
+        valueBytes + Keys.Sum(static key => Entry.SizeOfKey(key) + MaxMediaTypeBytes);
 }
 
 /// <summary>The result of a <see cref="MultiGetRequest"/>.</summary>

@@ -161,7 +161,7 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>
     /// Reads the headers of expired entries, or of the due tasks of one kind, the earliest first. Scans no other
-    /// entries.
+    /// entries. Ends at <paramref name="limit"/>, or when the keys reach <see cref="KeyRules.MaxCharactersPerStep"/>.
     /// </summary>
     ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,

@@ -34,6 +34,9 @@ internal static class DatagramCodec
     /// <summary>The maximum number of changes in an invalidation.</summary>
     public const int MaxChanges = byte.MaxValue;
 
+    /// <summary>The length of the longest key in a datagram, in bytes of UTF-8.</summary>
+    public const int MaxKeyBytes = 1024;
+
     internal const byte Format = 1;
 
     private const int SenderOffset = 6;
@@ -62,12 +65,15 @@ internal static class DatagramCodec
         return BinaryPrimitives.ReadUInt64BigEndian(hash);
     }
 
+    /// <summary>Returns whether a key is short enough for a datagram.</summary>
+    public static bool CanCarry(string key) => StrictUtf8.GetByteCount(key) <= MaxKeyBytes;
+
     /// <summary>Writes a who-has query. Returns the length of the datagram in bytes.</summary>
     /// <param name="destination">At least <see cref="MaxBytes"/> long.</param>
     /// <param name="clusterKey">Authenticates the datagram; empty for none.</param>
     /// <param name="sender">This node's id, see <see cref="SenderOf"/>.</param>
     /// <param name="requestId">The id that responses repeat.</param>
-    /// <param name="key">A key that conforms to <see cref="KeyRules"/>.</param>
+    /// <param name="key">A key that conforms to <see cref="KeyRules"/> and <see cref="CanCarry"/>.</param>
     /// <param name="includingLocalOnly">True to search local-only entries too.</param>
     /// <param name="asksEveryNode">True if every node should handle the query, not only a sample.</param>
     public static int WriteWhoHas(
@@ -115,7 +121,7 @@ internal static class DatagramCodec
 
     /// <summary>
     /// Writes an invalidation with as many of the changes as fit, at least one. Returns the length of the datagram in
-    /// bytes.
+    /// bytes. <see cref="CanCarry"/> must be true for each key.
     /// </summary>
     public static int WriteInvalidation(
         Span<byte> destination,
@@ -253,7 +259,7 @@ internal static class DatagramCodec
     private static int WriteKey(Span<byte> destination, string key)
     {
         int length = StrictUtf8.GetBytes(key, destination[sizeof(ushort)..]);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(length, KeyRules.MaxBytes, nameof(key));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(length, MaxKeyBytes, nameof(key));
         BinaryPrimitives.WriteUInt16BigEndian(destination, (ushort)length);
         return length;
     }
@@ -313,7 +319,7 @@ internal static class DatagramCodec
             return false;
         }
 
-        if (length > KeyRules.MaxBytes || length > source.Length - sizeof(ushort))
+        if (length > MaxKeyBytes || length > source.Length - sizeof(ushort))
         {
             return false;
         }

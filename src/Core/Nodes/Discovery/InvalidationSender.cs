@@ -27,7 +27,9 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
             return;
         }
 
-        _unsent.AddRange(batch.Changes.Take(MaxUnsentChanges - _unsent.Count));
+        // Nodes learn of longer keys by their polls.
+        IEnumerable<ChangedKey> changes = batch.Changes.Where(static change => DatagramCodec.CanCarry(change.Key));
+        _unsent.AddRange(changes.Take(MaxUnsentChanges - _unsent.Count));
         if (_sending.IsCompleted)
         {
             _sending = SendAsync();

@@ -16,11 +16,11 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
 
     /// <summary>
     /// Multicasts a query. In a large cluster only the masters and a sample of the other nodes handle it. Returns
-    /// <see langword="null"/> if too many queries are in progress.
+    /// <see langword="null"/> if too many queries are in progress, or if the key is too long for a datagram.
     /// </summary>
     public WhoHasQuery? Send(string key, bool includingLocalOnly)
     {
-        if (_pending.Count >= MaxPending)
+        if (_pending.Count >= MaxPending || !DatagramCodec.CanCarry(key))
         {
             return null;
         }

@@ -22,7 +22,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
 
     /// <summary>
     /// Limits the remembered invalidations from datagrams. Forgetting the oldest is harmless, because
-    /// <c>RoleManager.Changes</c> delivers the same changes later.
+    /// <c>RoleManager.Changes</c> delivers the same changes later. This limits their size too, because a datagram
+    /// carries only short keys.
     /// </summary>
     public const int MaxInvalidations = 1024;
 

@@ -54,8 +54,8 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
                 ("{\"keys\":[\"a\",\"\"]}", "keys[1]: the key is empty"),
                 ("{\"keys\":[\"\\u0000\"]}", "keys[0]: the key contains NUL"),
                 ("{\"keys\":[\"\\ud800\"]}", "keys[0]: "),
-                ("{\"keys\":[\"" + new string('k', 1025) + "\"]}", "keys[0]: the key is longer than 1024 bytes"),
-                ("{\"keys\":[\"" + new string('k', 100_000) + "\"]}", "keys[0]: the string is longer than 1024 bytes"),
+                ("{\"keys\":[\"" + new string('k', 8193) + "\"]}", "keys[0]: the key is longer than 8192 bytes"),
+                ("{\"keys\":[\"" + new string('k', 100_000) + "\"]}", "keys[0]: the string is longer than 8192 bytes"),
                 (
                     "{\"keys\":[" + string.Join(',', Enumerable.Repeat("\"k\"", 1001)) + "]}",
                     "keys[1000]: there are more than 1000 elements"

@@ -104,7 +104,7 @@ public sealed class StatsTests : IAsyncLifetime
 
         await SendAsync("shop", HttpMethod.Post, "/v1/read", """{"keys":["twice","flags/checkout"]}""");
         await SendAsync("import", HttpMethod.Put, "/v1/kv/twice", "value");
-        await SendAsync("shop", HttpMethod.Get, $"/v1/kv/{new string('x', 2000)}"); // refused
+        await SendAsync("shop", HttpMethod.Get, $"/v1/kv/{new string('x', 9000)}"); // refused
 
         JsonElement hot = await JsonAsync("/v1/hot");
         Assert.Equal(

@@ -42,7 +42,7 @@ public sealed class FormTests
 
     [Theory]
     [InlineData("key=k&value=", MaxValueBytes + 1, 413)]
-    [InlineData("value=v&key=", 1025, 400)]
+    [InlineData("value=v&key=", 8193, 400)]
     [InlineData("key=k&value=v&ttl=", 65, 400)]
     public void Each_field_has_a_limit(string start, int length, int status) =>
         Assert.Equal(status, Parse(start + new string('1', length)).Error!.Status);

@@ -164,7 +164,7 @@ public sealed class JsonBodyTests
     {
         string text = new('x', 1 << 20);
         Assert.Equal(
-            "steps[0].key: the string is longer than 1024 bytes of UTF-8",
+            "steps[0].key: the string is longer than 8192 bytes of UTF-8",
             Read(Encoding.UTF8.GetBytes($"{{\"steps\":[{{\"key\":\"{text}\"}}]}}")).Error!.Detail
         );
         Assert.StartsWith(

@@ -30,7 +30,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
 
             // The sweep also pauses if its write was refused, for instance because too few masters are in sync.
             bool isWritten = expired.Count > 0 && await ExpireAsync(expired.Select(static entry => entry.Key));
-            if (!isWritten || expired.Count < MaxKeysPerRound)
+            if (!isWritten || !IsFullRound(expired))
             {
                 await context.DelayToNextPeriod(Period);
             }
@@ -57,4 +57,8 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
         WriteReply reply = await primary.WriteScheduler.EnqueueAsync(new WaitingWrite(transaction));
         return reply.Outcome == WriteOutcome.Done;
     }
+
+    private static bool IsFullRound(IReadOnlyList<EntryHeader> expired) =>
+        expired.Count == MaxKeysPerRound
+        || expired.Sum(static entry => entry.Key.Length) >= KeyRules.MaxCharactersPerStep;
 }
