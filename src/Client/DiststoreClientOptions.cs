@@ -14,6 +14,9 @@ public sealed class DiststoreClientOptions
     private const int MinSizeLimitBytes = 64 * 1024;
     private const int MaxSizeLimitBytes = 1024 * 1024 * 1024;
 
+    // Their default. It holds the longest value that a server can allow, 64 MiB, in Base64.
+    private const int DefaultSizeLimitBytes = 96 * 1024 * 1024;
+
     /// <summary>The addresses of nodes or gateways, such as <c>http://host:8181/path</c>.</summary>
     public IList<Uri> Addresses { get; set; } = [];
 
@@ -58,14 +61,14 @@ public sealed class DiststoreClientOptions
     /// </summary>
     public TimeSpan WatchIdleTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>The maximum size of a response in memory. Streams are not limited. The default is 32 MiB.</summary>
-    public int MaxResponseBytes { get; set; } = 32 * 1024 * 1024;
+    /// <summary>The maximum size of a response in memory. Streams are not limited. The default is 96 MiB.</summary>
+    public int MaxResponseBytes { get; set; } = DefaultSizeLimitBytes;
 
     /// <summary>
-    /// The maximum size in bytes of one change in a watch: a line of JSON with the value in Base64. The default is 16
+    /// The maximum size in bytes of one change in a watch: a line of JSON with the value in Base64. The default is 96
     /// MiB.
     /// </summary>
-    public int MaxChangeBytes { get; set; } = 16 * 1024 * 1024;
+    public int MaxChangeBytes { get; set; } = DefaultSizeLimitBytes;
 
     /// <summary>The maximum number of connections per address. Further requests wait. The default is 256.</summary>
     public int MaxConnectionsPerAddress { get; set; } = 256;

@@ -18,10 +18,10 @@ public sealed record Chunk(
 );
 
 /// <summary>
-/// Both sides of <em>chunked calls</em>, which carry large commands and large batches. Two silos share one connection,
-/// so one long message would hold up their pings. The caller sends its request in chunks, and then polls for the chunks
-/// of the reply. Each exchange is a short grain call, so a long wait needs no long timeout. An instance serves the
-/// calls of one grain, on that grain's scheduler.
+/// Both sides of <em>chunked calls</em>, which carry large commands, long writes and large batches. Two silos share one
+/// connection, so one long message would hold up their pings. The caller sends its request in chunks, and then polls
+/// for the chunks of the reply. Each exchange is a short grain call, so a long wait needs no long timeout. An instance
+/// serves the calls of one grain, on that grain's scheduler.
 /// </summary>
 /// <param name="serializer">The serializer of Orleans.</param>
 /// <param name="time">The clock.</param>

@@ -61,8 +61,8 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request);
 
     /// <summary>
-    /// Exchanges a chunk of a large command, see <see cref="ChunkedCalls"/>. The request is a
-    /// <see cref="CommandRequest"/>, and the reply is that of <see cref="WriteAsync"/> or <see cref="QueryAsync"/>.
+    /// Exchanges a chunk of a large command or of a long write, see <see cref="ChunkedCalls"/>. The request is a
+    /// <see cref="WriteRequest"/>, and the reply is that of <see cref="WriteAsync"/> or <see cref="QueryAsync"/>.
     /// </summary>
     [Alias("ExchangeCommandChunk")]
     Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk);

@@ -113,8 +113,8 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         {
             try
             {
-                return attempt is CommandRequest { IsLarge: true } large
-                    ? await CallInChunksAsync<WriteResult>(node, large)
+                return attempt.IsChunked
+                    ? await CallInChunksAsync<WriteResult>(node, attempt)
                     : await node.WriteAsync(attempt, cancellationToken);
             }
             catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
@@ -243,6 +243,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     private Task<Reply<Entry?[]>> FetchSnapshotAsync(string[] keys) =>
         _router.AskAsync(Destination.Primary, node => node.ReadSnapshotAsync(new MultiGetRequest(keys))).AsTask();
 
-    private Task<TResult> CallInChunksAsync<TResult>(INodeGrain node, CommandRequest request) =>
+    private Task<TResult> CallInChunksAsync<TResult>(INodeGrain node, WriteRequest request) =>
         ChunkedCalls.CallAsync<TResult>(_serializer, node.ExchangeCommandChunkAsync, request);
 }

@@ -93,7 +93,7 @@ internal sealed class NodeGrain(
         _gatewayCalls.ExchangeAsync(chunk, async request => request switch
             {
                 CommandRequest { IdempotencyToken: null } query => await QueryForGatewayAsync(query),
-                _ => await WriteAsync((CommandRequest)request, CancellationToken.None),
+                _ => await WriteAsync((WriteRequest)request, CancellationToken.None),
             });
 
     public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) => _peerCalls.ExchangeAsync(chunk, node.Api.CallAsync);

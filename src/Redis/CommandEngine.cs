@@ -55,7 +55,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         keys.Hits = 0;
         keys.Misses = 0;
         reply.Protocol = client?.Protocol ?? 2;
-        reply.MaxBytes = Math.Max(keys.Limits.WrittenBytes, 2 * keys.MaxValueBytes);
+        reply.MaxBytes = keys.MaxReplyBytes;
         try
         {
             ExecuteOrRollBack(command, keys, reply, isQuotaEnforced: true);

@@ -297,6 +297,17 @@ public sealed class WatchTests
     }
 
     [Fact]
+    public async Task A_change_with_a_value_of_16_MiB_needs_no_option()
+    {
+        string value = new('x', 16 << 20);
+        using DiststoreClient client = new Script().Answers(200, Stream(Put("1-1", "a", value)), Lines).Client();
+
+        Change[] changes = await TakeAsync(client.WatchAsync(), 1);
+
+        Assert.Equal(value, changes[0].Entry!.GetText());
+    }
+
+    [Fact]
     public async Task A_change_that_is_longer_than_the_limit_ends_it_and_one_that_is_not_does_not()
     {
         const int Most = 64 * 1024;

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
 using Diststore.Contracts;
@@ -13,6 +14,7 @@ using Diststore.Core.Nodes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using Microsoft.Extensions.DependencyInjection;
 using Xunit.Abstractions;
 
@@ -81,6 +83,42 @@ public sealed class ForwardedWriteTests(ITestOutputHelper output)
             .SiloHost.Services.GetRequiredService<IStore>()
             .State;
         Assert.Equal((0L, 2L), (state.Idempotency.Count, state.ShortIdempotency.Count));
+    }
+
+    [Fact]
+    public async Task A_long_write_travels_in_chunks_from_a_gateway_through_a_node_to_the_primary()
+    {
+        const int ValueBytes = 16 << 20;
+        var unchunkedSizes = new ConcurrentBag<int>();
+        await using TestNodes nodes = await TestNodes.StartAsync(
+            output,
+            2,
+            configure: silo => silo.AddIncomingGrainCallFilter(RecordAsync),
+            maxValueBytes: ValueBytes
+        );
+        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
+        await nodes.TwoMastersAsync();
+        await using TestGateway gateway = await TestGateway.StartAsync(nodes);
+        using IDisposable route = await gateway.UseOnlyAsync(nodes.Nodes[1].Name);
+        using Wire client = await Wire.ConnectAsync(gateway.RedisPort);
+
+        Assert.Equal(201, (await gateway.PutAsync("/v1/kv/http", new byte[ValueBytes])).Status);
+        Assert.Equal("+OK", await client.AskAsync($"SET redis {new string('x', ValueBytes)}"));
+
+        Assert.Equal([$":{ValueBytes}", $":{ValueBytes}"], await client.SendAsync("STRLEN http", "STRLEN redis"));
+        Assert.DoesNotContain(unchunkedSizes, static bytes => bytes > ChunkedCalls.ChunkBytes);
+
+        Task RecordAsync(IIncomingGrainCallContext call)
+        {
+            object? argument = call.Request.GetArgumentCount() > 0 ? call.Request.GetArgument(0) : null;
+            WriteRequest? write = argument is ForwardedWrite forwarded ? forwarded.Request : argument as WriteRequest;
+            if (write is not null)
+            {
+                unchunkedSizes.Add(write.SizeBytes);
+            }
+
+            return call.Invoke();
+        }
     }
 
     // A gateway would avoid a node whose call throws.

@@ -46,7 +46,7 @@ internal sealed class TestGateway : IAsyncDisposable
             ["Diststore:Cluster:Id"] = nodes.ClusterId,
             ["Diststore:Cluster:Join"] = string.Join(',', nodes.Silos.Select(silo => silo.GatewayAddress.Endpoint)),
             ["Diststore:LocalCache:MaxBytes"] = "0", // so that every read reaches a node
-            ["Diststore:Limits:MaxValueBytes"] = "8MiB", // more than the nodes take
+            ["Diststore:Limits:MaxValueBytes"] = "16MiB", // more than the nodes take by default
             ["Diststore:Http:Port"] = $"{ports[0]}",
             ["Diststore:Redis:Port"] = $"{ports[1]}",
             ["Diststore:Redis:AllowFlush"] = "true",

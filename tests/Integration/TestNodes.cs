@@ -31,13 +31,21 @@ internal sealed class TestNodes : IAsyncDisposable
     private readonly StandaloneCluster _clustering = new(NullLoggerFactory.Instance);
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
+    private readonly int _maxValueBytes;
     private readonly TestCluster _cluster;
 
-    private TestNodes(ITestOutputHelper output, short count, NodeSettings settings, Action<ISiloBuilder>? configure)
+    private TestNodes(
+        ITestOutputHelper output,
+        short count,
+        NodeSettings settings,
+        Action<ISiloBuilder>? configure,
+        int maxValueBytes
+    )
     {
         Output = output;
         _settings = settings;
         _configure = configure;
+        _maxValueBytes = maxValueBytes;
 
         var builder = new TestClusterBuilder(count) { CreateSiloAsync = CreateSiloAsync };
         builder.Options.ServiceId = builder.Options.ClusterId;
@@ -71,10 +79,11 @@ internal sealed class TestNodes : IAsyncDisposable
         ITestOutputHelper output,
         short count = 3,
         NodeSettings? settings = null,
-        Action<ISiloBuilder>? configure = null
+        Action<ISiloBuilder>? configure = null,
+        int maxValueBytes = 4 << 20
     )
     {
-        var nodes = new TestNodes(output, count, settings ?? new NodeSettings { Name = "" }, configure);
+        var nodes = new TestNodes(output, count, settings ?? new NodeSettings { Name = "" }, configure, maxValueBytes);
         await nodes._cluster.DeployAsync();
         return nodes;
     }
@@ -141,7 +150,7 @@ internal sealed class TestNodes : IAsyncDisposable
             CommandThread = new CommandThread(TimeProvider.System),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
-        silo.AddDiststoreGrains(_settings with { Name = name }, nodeServices, maxValueBytes: 4 << 20);
+        silo.AddDiststoreGrains(_settings with { Name = name }, nodeServices, _maxValueBytes);
         silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
         _configure?.Invoke(silo);
     }

@@ -34,15 +34,40 @@ public sealed class ScanTests
         Assert.Equal(Names(2500), start[1..].Concat(middle[1..]).Concat(end[1..]));
     }
 
+    [Theory]
+    [InlineData("RENAME {0} z{0}")]
+    [InlineData("SET z{0} 1")]
+    public async Task A_scan_ends_although_its_client_adds_a_later_key_for_each_key(string format)
+    {
+        const int MaxReplies = 10;
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync($"MSET {Pairs(2500)}");
+        List<string[]> pages = [];
+        string cursor = "0";
+
+        do
+        {
+            string[] reply = Words(await client.AskAsync($"SCAN {cursor}"));
+            cursor = reply[0];
+            pages.Add(reply[1..]);
+            await client.SendAsync(reply[1..].Select(key => format.Replace("{0}", key, StringComparison.Ordinal)));
+        } while (cursor != "0" && pages.Count < MaxReplies);
+
+        Assert.Equal("0", cursor);
+        Assert.Equal([1000, 1000, 1000, 1000, 2000, 2500], pages.Select(static page => page.Length));
+        Assert.Equal(Names(2500), pages.SelectMany(static page => page).Take(2500));
+    }
+
     [Fact]
     public void Equal_positions_share_a_cursor_and_so_displace_no_other()
     {
         var cursors = new ScanCursors();
         string busy = new('k', 1000);
-        long slow = cursors.Add(Scope, "slow");
+        long slow = cursors.Add(Scope, new("slow", KeysLeft: 0));
 
-        Assert.Single(Enumerable.Range(0, 20_000).Select(_ => cursors.Add(Scope, busy)).Distinct());
-        Assert.Equal("slow", cursors.Find(Scope, slow));
+        Assert.Single(Enumerable.Range(0, 20_000).Select(left => cursors.Add(Scope, new(busy, left))).Distinct());
+        Assert.Equal("slow", cursors.Find(Scope, slow)?.After);
         Assert.Null(cursors.Find(Scope with { AllowedPrefix = "other/" }, slow));
     }
 
@@ -52,14 +77,14 @@ public sealed class ScanTests
     public void The_table_of_cursors_is_limited_by_bytes(int keyLength, string? expected)
     {
         var cursors = new ScanCursors();
-        long old = cursors.Add(Scope, "old");
+        long old = cursors.Add(Scope, new("old", KeysLeft: 0));
 
         foreach (string name in Names(20_000))
         {
-            cursors.Add(Scope, name.PadRight(keyLength));
+            cursors.Add(Scope, new(name.PadRight(keyLength), KeysLeft: 0));
         }
 
-        Assert.Equal(expected, cursors.Find(Scope, old));
+        Assert.Equal(expected, cursors.Find(Scope, old)?.After);
     }
 
     [Fact]
@@ -99,10 +124,10 @@ public sealed class ScanTests
     }
 
     [Theory]
-    [InlineData(128, 128)]
-    [InlineData(129, 10)]
-    [InlineData(600, 10)]
-    public async Task A_scan_of_more_than_128_elements_heeds_its_count(int count, int pageLength)
+    [InlineData(128, 128, 128)]
+    [InlineData(129, 129, 10)]
+    [InlineData(513, 10, 10)]
+    public async Task A_scan_of_more_than_512_fields_or_128_members_heeds_its_count(int count, int fields, int members)
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
@@ -115,6 +140,7 @@ public sealed class ScanTests
 
         foreach (string scan in (string[])["HSCAN h", "SSCAN s", "ZSCAN z"])
         {
+            int pageLength = scan == "HSCAN h" ? fields : members;
             List<string> found = [];
             string cursor = "0";
             do
@@ -130,6 +156,20 @@ public sealed class ScanTests
 
             Assert.Equal(names, found.Order());
         }
+    }
+
+    [Fact]
+    public async Task A_hash_keeps_the_order_of_insertion_up_to_512_fields()
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        string[] names = [.. Names(512).Reverse()];
+        await client.SendAsync(names.Select(static name => $"HSET h {name} 1"));
+        await client.AskAsync($"HSET h {names[300]} 2");
+
+        Assert.Equal(names, Words(await client.AskAsync("HKEYS h")));
+        Assert.Equal(":1", await client.AskAsync("HSET h last 1"));
+        Assert.DoesNotContain("$-1", await client.SendAsync(names.Select(static name => $"HGET h {name}")));
     }
 
     [Theory]

@@ -172,6 +172,24 @@ public sealed class StreamTests
     }
 
     [Fact]
+    public async Task A_read_of_one_long_entry_does_not_read_its_neighbors()
+    {
+        const int ValueBytes = 16 << 20; // two of them exceed the limit for reads
+        await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
+            options.MaxValueBytes = ValueBytes
+        );
+        using Wire client = await server.ConnectAsync();
+        string value = new('x', ValueBytes);
+        await client.SendAsync("XGROUP CREATE s g 0 MKSTREAM", $"XADD s 1 f {value}", $"XADD s 2 f {value}");
+
+        foreach (int id in (int[])[1, 2])
+        {
+            string reply = await client.AskAsync("XREADGROUP GROUP g a BLOCK 0 STREAMS s >");
+            Assert.Equal($"[[s [[{id}-0 [f {value}]]]]]", reply);
+        }
+    }
+
+    [Fact]
     public void The_limit_for_deliveries_counts_all_streams_and_the_length_of_the_names()
     {
         foreach (string key in new[] { "a", "b" })

@@ -11,8 +11,9 @@ namespace Diststore.Cli.Redis;
 /// <param name="latestExpiry">The target's latest expiry time, in Unix milliseconds.</param>
 internal sealed class CopyLimits(RedisServer source, RedisServer target, long maxStringBytes, long latestExpiry)
 {
-    // The limit of a node, from docs/redis.md.
-    private const int MaxElementBytes = 4 << 20;
+    // The limits of a node, from docs/redis.md. A node with a lower limit for strings still takes such elements.
+    private const int DefaultMaxValueBytes = 4 << 20;
+    private const int MaxCommandBytes = 64 << 20;
 
     /// <summary>True if both servers know the counters that Redis 7 added to streams.</summary>
     public bool HasStreamCounters { get; } = source.Version.Major >= 7 && target.Version.Major >= 7;
@@ -24,7 +25,7 @@ internal sealed class CopyLimits(RedisServer source, RedisServer target, long ma
             return new CopyLimits(source, target, maxStringBytes: long.MaxValue, latestExpiry: long.MaxValue);
         }
 
-        long maxStringBytes = (long?)await target.SettingAsync("proto-max-bulk-len") ?? MaxElementBytes;
+        long maxStringBytes = (long?)await target.SettingAsync("proto-max-bulk-len") ?? DefaultMaxValueBytes;
         long latestExpiry = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
         return new CopyLimits(source, target, maxStringBytes, latestExpiry);
     }
@@ -97,7 +98,13 @@ internal sealed class CopyLimits(RedisServer source, RedisServer target, long ma
             return "XNACK has left a pending entry without a consumer";
         }
 
-        bool isTooLarge = target.IsDiststore && part.SizeBytes > MaxElementBytes;
-        return isTooLarge ? $"an element has more than {MaxElementBytes:N0} bytes" : null;
+        long maxElementBytes = Math.Max(maxStringBytes, DefaultMaxValueBytes);
+        if (Array.Exists(part.Arguments, argument => argument.Length > maxElementBytes))
+        {
+            return $"an element has more than {maxElementBytes:N0} bytes (Limits:MaxValueBytes)";
+        }
+
+        bool isTooLarge = target.IsDiststore && part.SizeBytes > MaxCommandBytes;
+        return isTooLarge ? $"an entry has more than {MaxCommandBytes:N0} bytes in all" : null;
     }
 }

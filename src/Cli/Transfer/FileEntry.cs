@@ -12,9 +12,9 @@ namespace Diststore.Cli.Transfer;
 /// </summary>
 internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, DateTimeOffset? ExpiresAt)
 {
-    // The longest line that an import accepts. JSON escapes a byte with up to six characters, so a value of 4 MiB takes
-    // up to 24 MiB. The limit leaves a margin above that.
-    public const int MaxLineBytes = 64 * 1024 * 1024;
+    // The longest line that an import accepts. JSON escapes a byte with up to six characters, so the longest value that
+    // a server can allow, 64 MiB, takes up to 384 MiB. The limit leaves a margin above that.
+    public const int MaxLineBytes = 385 * 1024 * 1024;
 
     private static readonly JsonDocumentOptions StrictJsonOptions = new()
     {

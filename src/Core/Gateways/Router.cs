@@ -1,5 +1,4 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
@@ -94,11 +93,10 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
 
         long began = time.GetTimestamp();
         var attempts = new WriteAttempts(request);
-        bool isLarge = request is CommandRequest { IsLarge: true };
-        TimeSpan timeout = isLarge ? CallTimeouts.LargeCommand : GatewayTimeouts.Call;
+        TimeSpan timeout = request.TimeoutFrom(GatewayTimeouts.Call);
 
         // Polls wait behind a long request, so such a request can make its own link silent.
-        bool endsAtSilence = attempts.MayRepeat && !isLarge && request.SizeBytes <= Write.LargeWriteBytes;
+        bool endsAtSilence = attempts.MayRepeat && !request.IsChunked && request.SizeBytes <= Write.LargeWriteBytes;
         TimeSpan pause = TimeSpan.Zero;
         while (true)
         {

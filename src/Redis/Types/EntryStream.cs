@@ -145,5 +145,5 @@ internal sealed class EntryStream
     /// <inheritdoc cref="Collection.Notify"/>
     public void Notify(string eventName) => _collection.Notify(eventName);
 
-    private UInt128 IdAt(long rank) => Length > 0 ? StreamIds.Read(_collection.Items[rank].Key) : 0;
+    private UInt128 IdAt(long rank) => Length > 0 ? StreamIds.Read(_collection.Items.KeyAt(rank)) : 0;
 }

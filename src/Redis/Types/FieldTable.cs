@@ -18,15 +18,18 @@ internal sealed class FieldTable(Collection collection, PageTree tree)
 {
     private const int HashBytes = CollectionValues.HashBytes;
 
-    // A single leaf with up to this many fields keeps them in the order of their arrival. Redis does that too, and
-    // programs rely on it.
-    public const int MaxUnsortedFields = 128;
+    // A single leaf with up to this many items keeps them in the order of their arrival. Redis does that too, with the
+    // same limits, and programs rely on it.
+    public const int MaxUnsortedMembers = 128;
+    private const int MaxUnsortedHashFields = 512;
 
     /// <summary>Opens the elements of a hash or a set.</summary>
     public FieldTable(Collection collection)
         : this(collection, collection.Items) { }
 
     public long Count => tree.Count;
+
+    private int MaxUnsortedFields => collection.Kind == ValueKind.Hash ? MaxUnsortedHashFields : MaxUnsortedMembers;
 
     private bool IsUnsorted => tree.IsLeaf && Count <= MaxUnsortedFields;
 

@@ -49,6 +49,14 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         }
     }
 
+    /// <summary>Returns the key of an item. It is usually known without reading an item that fills a page.</summary>
+    public ReadOnlyMemory<byte> KeyAt(long rank)
+    {
+        Page leaf = LocateLeaf(rank, out int index);
+        bool isKnown = index == 0 && leaf.FirstKey.Length < Page.MaxFirstKeyBytes;
+        return isKnown ? leaf.FirstKey : pages.Load(leaf).Items[index].Key;
+    }
+
     /// <summary>
     /// Returns whether an item has this key. <paramref name="rank"/> is the number of items with lower keys. The items
     /// must be in the order of their keys.
@@ -282,7 +290,10 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         }
     }
 
-    private Page FindLeaf(long rank, out int index)
+    private Page FindLeaf(long rank, out int index) => pages.Load(LocateLeaf(rank, out index));
+
+    // Returns the leaf with a rank, and does not load it.
+    private Page LocateLeaf(long rank, out int index)
     {
         pages.CountWork(KeySpace.LookupWork);
         Page page = root.Page;
@@ -293,7 +304,7 @@ internal sealed class PageTree(StoredPages pages, RootPage root, int maxSingleLe
         }
 
         index = (int)rank;
-        return pages.Load(page);
+        return page;
     }
 
     private Item ChargeForRead(Item item)

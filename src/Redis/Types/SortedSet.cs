@@ -103,7 +103,7 @@ internal sealed class SortedSet(Collection collection)
     /// <inheritdoc cref="FieldTable.Scan"/>
     public List<Member> Scan(long cursor, long count, out long next)
     {
-        if (Members.IsLeaf && Count <= FieldTable.MaxUnsortedFields)
+        if (Members.IsLeaf && Count <= FieldTable.MaxUnsortedMembers)
         {
             next = 0;
             return [.. Read(rank: 0, Count)];

@@ -199,7 +199,7 @@ public sealed partial class RedisImportTests
         CliRun refused = await ImportAsync(redis.Port, node.RedisPort);
         AssertRun(refused, ExitCode.Refused, "", "2 keys cannot be copied, because the key is too long:");
         AssertRun(refused, ExitCode.Refused, "", "(Limits:MaxValueBytes):\n  database 0: string\n");
-        AssertRun(refused, ExitCode.Refused, "", "an element has more than 4,194,304 bytes:\n  database 0: list\n");
+        AssertRun(refused, ExitCode.Refused, "", "4,194,304 bytes (Limits:MaxValueBytes):\n  database 0: list\n");
         AssertRun(refused, ExitCode.Refused, "", "the year 9999:\n  database 0: far\n");
         AssertRun(refused, ExitCode.Refused, "", "no database beyond 15:\n  database 16: beyond\n");
         AssertRun(await ImportAsync(redis.Port, node.RedisPort, "--force", "--dry-run"), ExitCode.Success, "1\t6\t0\n");
@@ -320,14 +320,21 @@ public sealed partial class RedisImportTests
     }
 
     [SkippableFact]
-    public async Task A_higher_limit_of_the_node_allows_a_larger_string()
+    public async Task A_higher_limit_of_the_node_allows_larger_strings_and_elements()
     {
         using RealRedis redis = await RealRedis.StartAsync();
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(static options =>
             options.MaxValueBytes = 8 * MiB
         );
-        await SendAsync(redis.Port, $"SETRANGE string {5 * MiB} x");
-        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "1\t0\t0\n");
+        string value = new('x', 8 * MiB);
+        await SendAsync(
+            redis.Port,
+            $"SET string {value}",
+            $"RPUSH list {value}",
+            $"HSET hash field {value}",
+            $"XADD stream 1 a {value} b {value}"
+        );
+        AssertRun(await ImportAsync(redis.Port, node.RedisPort), ExitCode.Success, "4\t0\t0\n");
     }
 
     [SkippableFact]

@@ -183,6 +183,18 @@ public sealed class TransferTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_import_takes_a_value_of_16_MiB_whose_bytes_are_all_escaped()
+    {
+        _limits.MaxValueBytes = 16 << 20;
+        _from.Store.Change(new Entry("zeros", new byte[16 << 20], null, new LogPosition(1, 1)));
+        await CliRun.OfAsync(_from, "export", Export);
+
+        CliRun run = await CliRun.OfAsync(_to, "import", Export);
+
+        Assert.Equal((0, "1\t0\n", ""), (run.Code, run.Output, run.Error));
+    }
+
+    [Fact]
     public async Task An_import_that_fails_says_how_to_go_on_and_can_be_repeated()
     {
         Fill(_from, 5_000);

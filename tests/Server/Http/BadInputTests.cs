@@ -297,7 +297,7 @@ public sealed class BadInputTests : IAsyncLifetime
             $"{method} {target} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {length}\r\n\r\n"
         );
         Assert.Equal(413, answer.Status);
-        Assert.Contains($"{Limit} bytes", answer.Body, StringComparison.Ordinal);
+        Assert.Contains($"{Limit} bytes (Limits:MaxValueBytes)", answer.Body, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -321,7 +321,7 @@ public sealed class BadInputTests : IAsyncLifetime
         // The body never ends.
         Answer answer = await Answer.ReadAsync(stream);
         Assert.Equal(413, answer.Status);
-        Assert.Contains($"{Limit} bytes", answer.Body, StringComparison.Ordinal);
+        Assert.Contains($"{Limit} bytes (Limits:MaxValueBytes)", answer.Body, StringComparison.Ordinal);
     }
 
     [Fact]

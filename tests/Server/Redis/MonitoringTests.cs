@@ -33,8 +33,8 @@ public sealed class MonitoringTests
 
         string[] expected =
         [
-            "db0:keys=2,expires=1",
-            "db3:keys=1,expires=0",
+            "db0:keys=2,expires=1,avg_ttl=0",
+            "db3:keys=1,expires=0,avg_ttl=0",
             $"used_memory:{"a1bb22redis/3/c3".Length}",
             "used_memory_human:0.00M",
             "maxmemory:5242880",
@@ -48,7 +48,8 @@ public sealed class MonitoringTests
         Assert.Empty(expected.Except(replies[^1].Split("\r\n")));
         Assert.Equal("[maxmemory 5242880 maxmemory-policy noeviction]", await worker.AskAsync("CONFIG GET maxmemory*"));
         Assert.Equal(
-            "# Cluster\r\ncluster_enabled:0\r\n\r\n# Keyspace\r\ndb0:keys=2,expires=1\r\ndb3:keys=1,expires=0\r\n",
+            "# Cluster\r\ncluster_enabled:0\r\n\r\n# Keyspace\r\n"
+                + "db0:keys=2,expires=1,avg_ttl=0\r\ndb3:keys=1,expires=0,avg_ttl=0\r\n",
             await worker.AskAsync("INFO keyspace CLUSTER")
         );
         Assert.Equal([":0", "[:1 :0]"], await worker.SendAsync("WAIT 1 0", "WAITAOF 1 1 0"));
@@ -234,7 +235,7 @@ public sealed class MonitoringTests
         await reader.AskAsync("AUTH r");
         await RunSlowScriptAsync(root);
 
-        Assert.Equal("# Keyspace\r\ndb1:keys=1,expires=0\r\n", await shop.AskAsync("INFO keyspace"));
+        Assert.Equal("# Keyspace\r\ndb1:keys=1,expires=0,avg_ttl=0\r\n", await shop.AskAsync("INFO keyspace"));
         Assert.Matches("^id=2 .* user=shop .*\n$", await shop.AskAsync("CLIENT LIST"));
         Assert.Equal(["$-1", "[]"], await shop.SendAsync("RANDOMKEY", "SLOWLOG GET"));
         Assert.Equal(["", ":0"], await reader.SendAsync("CLIENT LIST ID 1 2", "SLOWLOG LEN"));

@@ -83,7 +83,7 @@ public sealed class InvalidationSenderTests
         Assert.Equal(["short"], Assert.Single(_datagrams).Keys);
         Assert.Equal([2], Read());
 
-        byte[] Read() => _cluster.Call(cacheNode, node => node.GetAsync(longKey, default).AsTask()).Entry!.Value!;
+        byte[] Read() => _cluster.Call(cacheNode, node => node.GetAsync(longKey, default)).Entry!.Value!;
     }
 
     private WriteResult Write(Transaction transaction)

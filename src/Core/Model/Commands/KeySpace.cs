@@ -2,6 +2,7 @@ using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Model.Commands;
 
@@ -72,6 +73,16 @@ public sealed class KeySpace
 
     /// <summary>The maximum length of a string, in bytes.</summary>
     public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
+
+    /// <summary>The maximum length of a command's reply, in bytes.</summary>
+    public long MaxReplyBytes =>
+        AreLongRepliesLarge ? WriteRequest.MaxUnchunkedBytes : Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes);
+
+    /// <summary>
+    /// True if a write with a long reply must run again as a large command. Its sender cannot know the length in
+    /// advance, and only a large command gets its reply in chunks and has the time for that.
+    /// </summary>
+    internal bool AreLongRepliesLarge { get; init; }
 
     /// <summary>True if the stored data has reached its quota.</summary>
     public bool IsQuotaReached { get; internal init; }
@@ -208,18 +219,21 @@ public sealed class KeySpace
     /// <summary>Returns the number of keys in a database, including the changes of the batch.</summary>
     public long CountKeys(int database)
     {
-        long count = Store!.KeyCounts.KeysOf(database);
+        long count = CountStoredKeys(database);
         CountWork(LookupWork * Stored.Count);
         foreach (
             string key in Stored.Keys.Where(key => !SystemKeys.IsSystem(key) && DatabasePrefixes.Of(key) == database)
         )
         {
             count += StateOf(key).Live is null ? 0 : 1;
-            count -= Clock.WaitForDisk(() => Store.Read(key, needsValue: false), isCounted: true).Live is null ? 0 : 1;
+            count -= Clock.WaitForDisk(() => Store!.Read(key, needsValue: false), isCounted: true).Live is null ? 0 : 1;
         }
 
         return count;
     }
+
+    /// <summary>Returns the number of a database's keys in the store, without the changes that it still lacks.</summary>
+    public long CountStoredKeys(int database) => Store!.KeyCounts.KeysOf(database);
 
     /// <summary>Stores a value, which must not change afterwards.</summary>
     public void Put(string key, byte[] value, ValueFormat format = default, DateTimeOffset? expiresAt = null) =>

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Model.Writes;
 
@@ -7,6 +8,9 @@ namespace Diststore.Core.Model.Writes;
 [GenerateSerializer, Immutable, Alias("diststore.request")]
 public abstract record WriteRequest
 {
+    /// <summary>The size in bytes above which a write, or its reply, travels between processes in chunks.</summary>
+    public const int MaxUnchunkedBytes = 8 << 20;
+
     /// <summary>Identifies the request, so that a repeated request is done only once.</summary>
     public abstract IdempotencyToken? IdempotencyToken { get; init; }
 
@@ -21,6 +25,21 @@ public abstract record WriteRequest
 
     /// <summary>True if an earlier attempt may still be on its way.</summary>
     public bool IsRepeat => IdempotencyToken?.Attempt > Attempt.First;
+
+    /// <summary>True if the request travels in chunks, see <see cref="ITransport.CallInChunksAsync"/>.</summary>
+    public bool IsChunked => this is CommandRequest { IsLarge: true } || SizeBytes > MaxUnchunkedBytes;
+
+    /// <summary>Returns the time for which a sender waits for the answer.</summary>
+    /// <param name="usual">The time for a short request. A chunked one gets it again for each 4 MiB.</param>
+    public TimeSpan TimeoutFrom(TimeSpan usual)
+    {
+        if (this is CommandRequest { IsLarge: true })
+        {
+            return CallTimeouts.LargeCommand;
+        }
+
+        return IsChunked ? usual * (1 + (SizeBytes / Command.MaxBytes)) : usual;
+    }
 
     /// <summary>Returns a new list of the keys that the request names, with duplicates.</summary>
     public abstract List<string> ListKeys();

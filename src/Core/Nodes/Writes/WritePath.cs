@@ -1,6 +1,5 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -139,14 +138,13 @@ internal sealed class WritePath(
             return WriteReply.Failed(WriteOutcome.Unavailable, view: null, RefusalText.Abandoned);
         }
 
-        bool isLarge = request.Request is CommandRequest { IsLarge: true };
-        TimeSpan timeout = isLarge ? CallTimeouts.LargeCommand : context.Settings.WriteTimeout;
+        TimeSpan timeout = request.Request.TimeoutFrom(context.Settings.WriteTimeout);
         try
         {
             Task<WriteReply> call = primaryClient.SendAsync(
                 view,
                 primary => primary.WriteAsync(request, clientGone),
-                isLarge ? request : null
+                request.Request.IsChunked ? request : null
             );
             return await call.WaitAsync(timeout, context.Time, context.CancellationForCallsTo(view.Primary.Name));
         }

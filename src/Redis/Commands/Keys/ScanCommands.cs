@@ -15,6 +15,10 @@ internal static class ScanCommands
     private const int KeysPerPage = 1000;
     private const int RandomKeyChoices = 100;
 
+    // A reply of SCAN stops growing at these limits, so that it stays within those of a normal command.
+    private const int MaxPagesPerReply = 256;
+    private const int MaxKeyBytesPerReply = 4 << 20;
+
     public static readonly DataCommandSpec[] Specs =
     [
         Spec("scan", -2, Scan),
@@ -26,14 +30,31 @@ internal static class ScanCommands
     private static DataCommandSpec Spec(string name, int arity, Action<CommandContext> evaluate) =>
         new(name, arity, CommandFlags.ReadAtPrimary | CommandFlags.Slow | CommandFlags.Scans, evaluate, KeySpec.None);
 
+    // A client that adds keys ahead of its cursor, as by renaming each key to a later prefix, would never reach the end.
+    // So each reply also covers as many keys as the scan has passed beyond those at its start. The replies then double,
+    // until one of them reaches the end.
     private static void Scan(CommandContext context)
     {
         KeyScope scope = context.Command.Scope!;
         var options = ScanOptions.Read(context.Arguments, cursorAt: 1);
-        string? position = context.Cursors.Find(scope, options.Cursor);
-        List<byte[]> keys = ReadPage(context, ref position, options.Pattern, options.Type);
+        ScanPosition? start = context.Cursors.Find(scope, options.Cursor);
+        string? position = start?.After;
+        long keysLeft = start?.KeysLeft ?? context.Keys.CountStoredKeys(scope.Database);
+        long pagesLeft = Math.Clamp(1 - (keysLeft / KeysPerPage), 1, MaxPagesPerReply);
+        List<byte[]> keys = [];
+        int keyBytes = 0;
+        do
+        {
+            List<byte[]> matches = ReadPage(context, ref position, out int passed, options.Pattern, options.Type);
+            keys.AddRange(matches);
+            keyBytes += matches.Sum(static key => key.Length);
+            keysLeft -= passed;
+            pagesLeft--;
+        } while (position is not null && pagesLeft > 0 && keyBytes < MaxKeyBytesPerReply);
+
+        long cursor = position is null ? 0 : context.Cursors.Add(scope, new ScanPosition(position, keysLeft));
         context.Reply.Array(2);
-        context.Reply.Bulk($"{(position is null ? 0 : context.Cursors.Add(scope, position))}");
+        context.Reply.Bulk($"{cursor}");
         context.Reply.Array(keys.Count);
         keys.ForEach(key => context.Reply.Bulk(key));
     }
@@ -64,7 +85,7 @@ internal static class ScanCommands
         List<byte[]> keys = [];
         while (keys is [] && scansLeft > 0)
         {
-            keys = ReadPage(context, ref position, "*"u8, maxKeys: RandomKeyChoices);
+            keys = ReadPage(context, ref position, out _, "*"u8, maxKeys: RandomKeyChoices);
             scansLeft -= position is null ? 1 : 0;
         }
 
@@ -79,7 +100,7 @@ internal static class ScanCommands
         string? position = null;
         do
         {
-            List<byte[]> keys = ReadPage(context, ref position, pattern);
+            List<byte[]> keys = ReadPage(context, ref position, out _, pattern);
             keys.ForEach(onKey);
             count += keys.Count;
         } while (position is not null);
@@ -90,6 +111,7 @@ internal static class ScanCommands
     private static List<byte[]> ReadPage(
         CommandContext context,
         ref string? position,
+        out int passedKeys,
         ReadOnlySpan<byte> pattern,
         string? type = null,
         int maxKeys = KeysPerPage
@@ -97,9 +119,11 @@ internal static class ScanCommands
     {
         KeyScope scope = context.Command.Scope!;
         List<byte[]> keys = [];
+        passedKeys = 0;
         foreach (string prefix in scope.PrefixesOf(pattern))
         {
             HeaderPage page = context.Keys.Scan(prefix, position, maxKeys);
+            passedKeys += page.Headers.Length;
             foreach (EntryHeader header in page.Headers)
             {
                 bool hasType =

@@ -232,9 +232,21 @@ internal sealed class StreamReads
     // Returns whether there was a record.
     private bool WriteRecords(IEnumerable<StreamRecord> records, Action<StreamRecord> write)
     {
-        records = records.TakeWhile((_, index) => index == 0 || Reply.Length - _replyStart < SoftMaxReplyBytes);
-        int count = (int)Reply.Records(records, write);
+        int count = (int)Reply.Records(UntilReplyIsFull(records), write);
         _writtenRecords += count;
         return count > 0;
+    }
+
+    // TakeWhile would read one more record, which can be large.
+    private IEnumerable<StreamRecord> UntilReplyIsFull(IEnumerable<StreamRecord> records)
+    {
+        foreach (StreamRecord record in records)
+        {
+            yield return record;
+            if (Reply.Length - _replyStart >= SoftMaxReplyBytes)
+            {
+                yield break;
+            }
+        }
     }
 }

@@ -70,7 +70,7 @@ internal sealed record ApiProblem(
         new(
             StatusCodes.Status413PayloadTooLarge,
             ProblemType.TooLarge,
-            $"the value is longer than the limit of {maxValueBytes} bytes",
+            $"the value is longer than the limit of {maxValueBytes} bytes (Limits:MaxValueBytes)",
             ClosesConnection: true
         );
 

@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
@@ -121,7 +122,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     private async Task<ClientCommand> AttemptAsync(ClientCommand command)
     {
         string id = Services.Pops.NewId(session.Settings.Database);
-        PipelineOutcome outcome = await session.Pipelines.SendAsync([command with { AttemptId = id }]);
+        PipelineOutcome outcome = await SendAsync(command with { AttemptId = id });
         _failure = outcome.Failure;
         if (outcome.Result is null)
         {
@@ -139,6 +140,21 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         _result = result;
         _popId = spec.NeedsAck && result.Status == CommandStatus.Ok ? id : null;
         return command;
+    }
+
+    // An attempt that exceeds a limit runs again as a large command. Otherwise one long element would stop its queue.
+    private async ValueTask<PipelineOutcome> SendAsync(ClientCommand attempt)
+    {
+        PipelineOutcome outcome = await session.Pipelines.SendAsync([attempt]);
+        if (outcome.Result?.Results[0].IsOverLimit != true)
+        {
+            return outcome;
+        }
+
+        // Another large command may take the same element, so the attempt after it is a normal one again.
+        outcome = await session.Pipelines.SendAsync([attempt], isLarge: true);
+        bool isBehindLargeWrite = outcome is { Result: null, Failure: null };
+        return isBehindLargeWrite ? outcome with { Failure = Failure.NothingDone(RefusalText.LargeMustWait) } : outcome;
     }
 
     // Puts back what an attempt with an unknown outcome may have taken. ClientPipelines first makes sure that the

@@ -177,10 +177,12 @@ internal sealed class ServerInfo(Session session)
             _ => Enumerable
                 .Range(0, Databases.Count)
                 .Where(number => _totals?.Counts.KeysOf(number) > 0 && MayCount(number))
-                .Select(number =>
-                    $"db{number}:keys={_totals!.Counts.KeysOf(number)},expires={_totals.Counts.ExpiringOf(number)}"
-                ),
+                .Select(KeyspaceLine),
         };
+
+    // Monitoring agents require avg_ttl. Redis also reports 0 while it has no estimate.
+    private string KeyspaceLine(int number) =>
+        $"db{number}:keys={_totals!.Counts.KeysOf(number)},expires={_totals.Counts.ExpiringOf(number)},avg_ttl=0";
 
     // The key counts are those of whole databases, so the client's access token must allow all keys of the database.
     private bool MayCount(int number) => new KeyScope(number, session.User.Prefix).HasWholeDatabase;

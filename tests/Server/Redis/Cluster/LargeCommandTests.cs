@@ -63,6 +63,42 @@ public sealed class LargeCommandTests
         Assert.Equal([":1", ":2"], await client.SendAsync("INCR runs", Eval(copies)));
     }
 
+    [Theory]
+    [InlineData("XREAD BLOCK 0 STREAMS s 0")]
+    [InlineData("XREADGROUP GROUP g worker BLOCK 0 STREAMS s >")]
+    public async Task A_blocking_read_returns_an_entry_that_only_a_large_command_could_add(string read)
+    {
+        await using RedisTestServer server = await StartAsync();
+        using Wire client = await server.ConnectAsync();
+        using Wire worker = await server.ConnectAsync();
+        string fields = string.Join(' ', Enumerable.Range(1, 5).Select(i => $"f{i} {new string('x', 3_500_000)}"));
+        await client.AskAsync("XGROUP CREATE s g 0 MKSTREAM");
+        Task<string> reading = worker.AskAsync(read);
+
+        Assert.Equal("1-0", await client.AskAsync($"XADD s 1 {fields}"));
+
+        Assert.Equal($"[[s [[1-0 [{fields}]]]]]", await reading);
+    }
+
+    [Fact]
+    public async Task The_pop_of_a_long_job_is_a_large_command_and_each_worker_gets_one_job()
+    {
+        await using RedisTestServer server = await StartAsync(maxValueBytes: 16 * MiB);
+        using Wire first = await server.ConnectAsync();
+        using Wire second = await server.ConnectAsync();
+        string[] jobs = [new('a', 16 * MiB), new('b', 9 * MiB)];
+        await first.SendAsync(jobs.Select(static job => $"RPUSH jobs {job}"));
+        Assert.Equal(0, _gate.LargeRuns);
+
+        string[] replies = await Task.WhenAll(first.AskAsync("BLPOP jobs 0"), second.AskAsync("BLPOP jobs 0"));
+
+        Assert.Equal(jobs.Select(static job => $"[jobs {job}]"), replies.Order(StringComparer.Ordinal));
+        Assert.Equal(2, _gate.LargeRuns);
+        await Task.WhenAll(first.AskAsync("BLPOP jobs 0.01"), second.AskAsync("BLPOP jobs 0.01"));
+        await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
+        Assert.Empty(await server.KeysAsync());
+    }
+
     [Fact]
     public async Task Beyond_the_large_limits_the_error_names_the_setting_and_nothing_has_changed()
     {
@@ -366,9 +402,11 @@ public sealed class LargeCommandTests
         long maxBytes = 128 * MiB,
         TimeProvider? nodeTime = null,
         Func<Node, IDiststore>? store = null,
-        TimeProvider? portTime = null
+        TimeProvider? portTime = null,
+        int maxValueBytes = 4 * MiB
     ) =>
         RedisTestServer.StartAsync(
+            options => options.MaxValueBytes = maxValueBytes,
             settings: usual =>
                 usual with
                 {

@@ -115,6 +115,7 @@ internal sealed class BatchEvaluator(NodeContext context, PrimaryRole primary)
             IsBacklogFull = primary.Broker.IsFull(),
             EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
+            AreLongRepliesLarge = !isLarge && context.Settings.LargeLimits is not null,
         };
         var builder = new BatchBuilder(keys, logEnd, usage) { Timeline = view.Timeline };
 

@@ -45,7 +45,8 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
         long bytes = BatchPlanner.ValueBytes(request, keys.Stored);
         if (bytes > request.MaxBytes)
         {
-            string detail = $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}";
+            string detail =
+                $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes} (Limits:MaxValueBytes)";
             return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
         }
 
