@@ -25,7 +25,10 @@ internal static class RocksDbOptions
     private const int ChangeFilesPerCompaction = 16;
 
     private const int DeletionWindowRows = 8192;
-    private const uint FilterPartitionBytes = 8 << 10;
+
+    // Of an index or a filter. A partition must hold several of the longest keys, because it begins with a whole key.
+    private const uint PartitionBytes = 32 << 10;
+    private const int IndexKeysPerWholeKey = 16; // the others are stored without the prefix of their predecessor
     private const int BloomBitsPerKey = 10; // about 1 % false positives
 
     /// <summary>The names of the column families on disk, indexed by <see cref="ColumnFamily"/>.</summary>
@@ -136,10 +139,14 @@ internal static class RocksDbOptions
         Native.rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(tableOptions, 1);
         Native.rocksdb_block_based_options_set_index_type(tableOptions, TwoLevelIndex);
 
+        // By default, an index holds a whole key for each block. With long keys that share a prefix, such as the texts
+        // of queries, it would be as large as the data, and its top level is pinned in memory.
+        Native.rocksdb_block_based_options_set_index_block_restart_interval(tableOptions, IndexKeysPerWholeKey);
+
         // The filter of a large file can be larger than a shard of the block cache. Without partitions, each look-up
         // would then read the whole filter from disk.
         Native.rocksdb_block_based_options_set_partition_filters(tableOptions, 1);
-        Native.rocksdb_block_based_options_set_metadata_block_size(tableOptions, FilterPartitionBytes);
+        Native.rocksdb_block_based_options_set_metadata_block_size(tableOptions, PartitionBytes);
         Native.rocksdb_options_set_block_based_table_factory(options, tableOptions);
         Native.rocksdb_block_based_options_destroy(tableOptions);
     }

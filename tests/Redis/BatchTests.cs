@@ -88,6 +88,23 @@ public sealed class BatchTests
     }
 
     [Fact]
+    public void The_events_of_a_batch_are_limited_by_their_size()
+    {
+        string key = new('k', KeyRules.MaxBytes);
+        var keys = new KeySpace(new() { [key] = default }, default, _time, new Random(1))
+        {
+            EventFlags = KeyEventMask.Channels | KeyEventMask.Expired,
+        };
+
+        for (int i = 0; i < 10_000; i++)
+        {
+            keys.Notify(KeyEventMask.Expired, "expired", key);
+        }
+
+        Assert.InRange(keys.Events.Count, 500, 1024);
+    }
+
+    [Fact]
     public void A_value_that_the_batch_has_taken_never_changes()
     {
         var keys = new KeySpace(new() { ["bits"] = default }, default, _time, new Random(1));

@@ -115,8 +115,8 @@ internal sealed record DataCommandSpec(
             if (key is null)
             {
                 keys = [];
-                return $"ERR the key is longer than {KeyRules.MaxBytes} bytes as it is stored, "
-                    + "with the prefix of its database and with escaped bytes";
+                return $"ERR the key is longer than {KeyRules.MaxBytes} bytes, where binary bytes count three times "
+                    + "and the prefix of databases 1 to 15 counts too; use a hash of it as the key";
             }
 
             if (!key.StartsWith(allowedPrefix, StringComparison.Ordinal))

@@ -117,7 +117,7 @@ internal sealed class LuaSandbox
         int keyCount = context.KeyCount;
         _keys = context.Keys;
         _redisCall = redisCall;
-        _callReply.MaxBytes = context.Reply.MaxBytes;
+        _callReply.MaxBytes = context.Keys.MaxCallReplyBytes;
         _limits.Begin(context.Keys);
         try
         {

@@ -89,14 +89,19 @@ debug.setmetatable('', string_metatable)
 
 local tables = {}
 
--- Returns the list, or a view of it that bypasses the metatable of a script, because Lua 5.1's functions use raw access.
--- The metatables of the read-only tables stay in effect.
-local function raw(list)
+-- Lua 5.1's functions use raw access, and so bypass a metatable that the script has set. The metatables of the read-only
+-- tables stay in effect.
+local function has_own_metatable(list)
   if type(list) ~= 'table' then
     fail('bad argument (table expected, got %s)', type(list))
   end
   local metatable = metatable_of(list)
-  if not (metatable and metatable.is_of_script) then
+  return metatable and metatable.is_of_script
+end
+
+-- Returns the list, or a view of it that bypasses its metatable.
+local function raw(list)
+  if not has_own_metatable(list) then
     return list
   end
   return setmetatable({}, {
@@ -107,8 +112,18 @@ local function raw(list)
   })
 end
 
+local function next_raw_element(list, index)
+  local value = rawget(list, index + 1)
+  if value ~= nil then
+    return index + 1, value
+  end
+end
+
 local function raw_ipairs(list)
-  return ipairs(raw(list))
+  if has_own_metatable(list) then
+    return next_raw_element, list, 0
+  end
+  return ipairs(list)
 end
 
 function tables.getn(list)

@@ -132,7 +132,8 @@ public abstract class DaemonCommand : Command
             string[] segments = name["--".Length..].Split(':');
             if (segments.Length < 2 || !SettingsSources.IsKnownSection(segments[0]))
             {
-                throw new ConfigurationException($"Unknown argument '{name}'. See --help.");
+                string advice = segments.Length < 2 ? "See --help." : "The names of settings begin with --Diststore:.";
+                throw new ConfigurationException($"Unknown argument '{name}'. {advice}");
             }
 
             bool hasValue;

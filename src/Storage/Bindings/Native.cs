@@ -280,6 +280,9 @@ internal static unsafe partial class Native
     public static partial void rocksdb_block_based_options_set_block_size(nint table, nuint value);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_block_based_options_set_index_block_restart_interval(nint table, int value);
+
+    [LibraryImport(Library)]
     public static partial void rocksdb_block_based_options_set_format_version(nint table, int value);
 
     [LibraryImport(Library)]

@@ -22,8 +22,10 @@ public sealed class KeySpace
     /// </summary>
     public const int LookupWork = 512;
 
-    /// <summary>The most keyspace events that a batch collects. So many exceed the backlog's limit anyway.</summary>
-    internal const int MaxEvents = 1 << 16;
+    /// <summary>
+    /// The size at which a batch stops collecting keyspace events. So many exceed the backlog's limit anyway.
+    /// </summary>
+    internal const int MaxEventBytes = 8 << 20;
 
     private const int WorkBetweenClockReadings = 16 << 10;
 
@@ -48,6 +50,7 @@ public sealed class KeySpace
     private long _workAtClockReading;
     private long _readBytes; // by the current command
     private long _writtenBytes; // by the current command
+    private int _eventBytes; // of Events
     private int _changedBeforeCommand; // entries
 
     internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
@@ -74,9 +77,11 @@ public sealed class KeySpace
     /// <summary>The maximum length of a string, in bytes.</summary>
     public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
 
+    /// <summary>The maximum length of the reply to a script's call, in bytes.</summary>
+    public long MaxCallReplyBytes => Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes);
+
     /// <summary>The maximum length of a command's reply, in bytes.</summary>
-    public long MaxReplyBytes =>
-        AreLongRepliesLarge ? WriteRequest.MaxUnchunkedBytes : Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes);
+    public long MaxReplyBytes => AreLongRepliesLarge ? WriteRequest.MaxUnchunkedBytes : MaxCallReplyBytes;
 
     /// <summary>
     /// True if a write with a long reply must run again as a large command. Its sender cannot know the length in
@@ -327,13 +332,14 @@ public sealed class KeySpace
     public void Notify(KeyEventMask eventClass, string name, string key)
     {
         KeyEventMask channels = EventFlags & KeyEventMask.Channels;
-        bool hasRoom = Events.Count < MaxEvents;
+        bool hasRoom = _eventBytes < MaxEventBytes;
         if (channels != KeyEventMask.None && EventFlags.HasFlag(eventClass) && hasRoom && !SystemKeys.IsSystem(key))
         {
             StateOf(key); // if a command replaces an expired key without reading it, "expired" must come first
             Events.Add(
                 new Message(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(name), Event: channels | eventClass)
             );
+            _eventBytes += Events[^1].SizeBytes;
 
             // Otherwise a command that changes nothing, such as LTRIM 0 -1, would have no batch to commit its event.
             WriteCount += eventClass == KeyEventMask.Expired ? 0 : 1;
@@ -394,6 +400,7 @@ public sealed class KeySpace
             NewTrees.Count,
             Messages.Count,
             Events.Count,
+            _eventBytes,
             ExpiredKeys.Count,
             _privateValues?.ChangeCount ?? 0
         );
@@ -435,6 +442,7 @@ public sealed class KeySpace
 
         // Expired keys keep their tombstones, and so their events.
         Events.RemoveRange(counters.Events, Events.Count - counters.Events);
+        _eventBytes = counters.EventBytes;
         for (int i = counters.ExpiredKeys; i < ExpiredKeys.Count; i++)
         {
             Notify(KeyEventMask.Expired, "expired", ExpiredKeys[i]);
@@ -581,6 +589,7 @@ public sealed class KeySpace
         int Trees,
         int Messages,
         int Events,
+        int EventBytes,
         int ExpiredKeys,
         int ChangesInPlace
     );

@@ -99,11 +99,15 @@ internal sealed record ReadElements(
     {
         json.WriteStartArray(name);
         long end = json.BytesCommitted + json.BytesPending + PageBytes;
-        foreach (ReadOnlyMemory<byte>[] row in rows.TakeWhile(_ => json.BytesCommitted + json.BytesPending < end))
+        foreach (ReadOnlyMemory<byte>[] row in rows)
         {
             json.WriteStartArray();
             Array.ForEach(row, part => WritePart(json, part.Span));
             json.WriteEndArray();
+            if (json.BytesCommitted + json.BytesPending >= end)
+            {
+                break;
+            }
         }
 
         json.WriteEndArray();

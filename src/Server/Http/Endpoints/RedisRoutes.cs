@@ -37,9 +37,13 @@ internal sealed class RedisRoutes(IDiststore diststore)
         }
 
         Command[] pipeline = [new ReadElements(key, offset, limit)];
-        Reply<PipelineResult[]> answer = await diststore.QueryAsync(
-            new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone)
-        );
+        var request = new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone);
+        Reply<PipelineResult[]> answer = await diststore.QueryAsync(request);
+        if (answer.Value is [{ Results: [{ IsOverLimit: true }] }])
+        {
+            answer = await diststore.QueryAsync(request with { IsLarge = true });
+        }
+
         if (answer.Value is not [{ Results: [var result] }])
         {
             await UnavailableAsync(context, answer.Refusal?.Text);

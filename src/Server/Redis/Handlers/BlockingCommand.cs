@@ -26,6 +26,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     private static readonly TimeSpan MaxWaitForEarlierRetry = TimeSpan.FromMilliseconds(250);
 
     private bool _isConnected = true;
+    private bool _isLongElementWaiting; // for its turn as a large command; the timeout must not report an empty key
     private CommandResult? _result; // null until an attempt has found something
     private Failure? _failure; // of the last attempt, or of the wait
     private string? _popId; // of the attempt that has, or may have, left an unacked pop
@@ -145,16 +146,27 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     // An attempt that exceeds a limit runs again as a large command. Otherwise one long element would stop its queue.
     private async ValueTask<PipelineOutcome> SendAsync(ClientCommand attempt)
     {
+        _isLongElementWaiting = false;
         PipelineOutcome outcome = await session.Pipelines.SendAsync([attempt]);
         if (outcome.Result?.Results[0].IsOverLimit != true)
         {
             return outcome;
         }
 
-        // Another large command may take the same element, so the attempt after it is a normal one again.
+        // The timeout does not end the wait for this attempt, because the key has an element.
+        Waiter? waiter = session.Pipelines.Blocked;
+        session.Pipelines.Blocked = null;
         outcome = await session.Pipelines.SendAsync([attempt], isLarge: true);
-        bool isBehindLargeWrite = outcome is { Result: null, Failure: null };
-        return isBehindLargeWrite ? outcome with { Failure = Failure.NothingDone(RefusalText.LargeMustWait) } : outcome;
+        session.Pipelines.Blocked = waiter;
+
+        // Another large command may take the same element, so the attempt after it is a normal one again.
+        _isLongElementWaiting = outcome is { Result: null, Failure: null };
+        return _isLongElementWaiting
+            ? outcome with
+            {
+                Failure = Failure.NothingDone(RefusalText.LargeMustWait),
+            }
+            : outcome;
     }
 
     // Puts back what an attempt with an unknown outcome may have taken. ClientPipelines first makes sure that the
@@ -188,6 +200,6 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             && !session.Pipelines.IsAbandoned;
         session.ReceivedAt = Time.GetTimestamp();
         _failure = _failure is null or { IsNothingDone: true } ? waiter.Failure ?? _failure : _failure;
-        return _isConnected && !waiter.HasEnded;
+        return _isConnected && (!waiter.HasEnded || _isLongElementWaiting);
     }
 }

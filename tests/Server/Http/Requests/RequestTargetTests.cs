@@ -72,7 +72,7 @@ public sealed class RequestTargetTests
             Assert.True(Parse("/" + text, keyStart: 1).TryGetKey(out string key, out string? problem), problem);
             Assert.Equal(KeyRules.MaxBytes, Encoding.UTF8.GetByteCount(key));
             Assert.False(Parse("/" + text + "x", keyStart: 1).TryGetKey(out _, out problem));
-            Assert.Contains("1024 bytes", problem, StringComparison.Ordinal);
+            Assert.Contains("8192 bytes", problem, StringComparison.Ordinal);
         }
     }
 

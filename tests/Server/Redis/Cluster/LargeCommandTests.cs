@@ -100,6 +100,31 @@ public sealed class LargeCommandTests
     }
 
     [Fact]
+    public async Task A_pop_does_not_time_out_while_its_long_job_waits_for_another_large_command()
+    {
+        await using RedisTestServer server = await StartAsync(maxValueBytes: 16 * MiB);
+        using Wire first = await server.ConnectAsync();
+        using Wire second = await server.ConnectAsync();
+        string job = new('a', 9 * MiB);
+        await first.SendAsync($"RPUSH jobs {job}", $"RPUSH jobs {job}");
+
+        string[] replies = await Task.WhenAll(first.AskAsync("BLPOP jobs 0.001"), second.AskAsync("BLPOP jobs 0.001"));
+
+        Assert.All(replies, reply => Assert.Equal($"[jobs {job}]".Length, reply.Length));
+    }
+
+    [Fact]
+    public async Task A_script_that_only_reads_a_long_value_is_no_large_command()
+    {
+        await using RedisTestServer server = await StartAsync(maxValueBytes: 16 * MiB);
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync($"SET long {new string('a', 9 * MiB)}");
+
+        Assert.Equal($":{9 * MiB}", await client.AskAsync(Eval("return #redis.call('GET', 'long')")));
+        Assert.Equal(0, _gate.LargeRuns);
+    }
+
+    [Fact]
     public async Task Beyond_the_large_limits_the_error_names_the_setting_and_nothing_has_changed()
     {
         await using RedisTestServer server = await StartAsync(maxBytes: 24 * MiB);
