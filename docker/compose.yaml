@@ -138,18 +138,6 @@ services:
     depends_on:
       gateway: { condition: service_healthy }
 
-  # Reports the lengths of queues. It would read any key for whoever asks, so only Prometheus can reach it.
-  exporter:
-    <<: *monitoring
-    image: oliver006/redis_exporter:v1.77.0
-    command:
-      - --web.listen-address=127.0.0.1:9121
-      - --redis.addr=redis://gateway:6379
-      - --redis.password-file=/secrets/passwords.json
-      - --check-keys=${DISTSTORE_QUEUES:-queue:*,bull:*:wait,rq:queue:*,celery}
-    network_mode: service:prometheus
-    volumes: [monitoring-secrets:/secrets:ro]
-
   grafana:
     <<: *monitoring
     image: grafana/grafana:12.1.1

@@ -5,7 +5,7 @@
 #   /secrets/gateway-key    the key of the gateway
 #   /secrets/token          an access token with the role admin
 #   /secrets/tokens         the hashes of the access tokens, for Security:TokensFile
-#   /monitoring-secrets/    an access token with the role read, for Prometheus and the exporter
+#   /monitoring-secrets/    an access token with the role read, for Prometheus
 set -euo pipefail
 umask 077
 
@@ -33,7 +33,6 @@ fi
 token=/monitoring-secrets/token
 umask 022 # the monitoring runs as other users
 [[ -e $token ]] || store "$token" random
-store /monitoring-secrets/passwords.json echo "{\"redis://gateway:6379\": \"$(<"$token")\"}"
 umask 077
 store /secrets/tokens printf '%s\nmonitoring read %s\n' "$(grep -v '^monitoring ' /secrets/tokens)" "$(hash_of "$token")"
 

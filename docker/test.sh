@@ -147,15 +147,15 @@ query() { curl -fsS -m 10 "$prometheus/api/v1/query" --data-urlencode "query=$1"
 
 check_monitoring() {
   step "the profile monitoring"
-  expect 3 redis RPUSH queue:mail a b c
+  expect 40 redis RPUSH queue:mail {1..40}
   quietly --profile monitoring up --wait
   await '*"value":[[]*,"5"]*' query 'count(up == 1)'
-  await '*"key":"queue:mail"*,"3"]*' query redis_key_size
+  await '*"key":"queue:mail"*,"40"]*' query diststore_queue_length
   await '*"kind":"write"*' query diststore_redis_command_duration_seconds_count
   expect '*DiststoreQueueLong*' curl -fsS -m 10 "$prometheus/api/v1/rules"
   await '*Redis clients*' curl -fsS -m 10 "$grafana/api/dashboards/home"
   await '*"status":"success"*' curl -fsS -m 10 "$grafana/api/datasources/proxy/uid/prometheus/api/v1/query?query=up"
-  quietly rm --stop --force grafana exporter prometheus
+  quietly rm --stop --force grafana prometheus
 }
 
 # Runs the commands of README.md that follow a heading, with this script's project.

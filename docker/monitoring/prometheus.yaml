@@ -15,7 +15,10 @@ scrape_configs:
           cluster: compose
 
   - job_name: diststore-queues
+    metrics_path: /v1/queues/metrics
+    authorization:
+      credentials_file: /secrets/token
     static_configs:
-      - targets: ["127.0.0.1:9121"]
+      - targets: ["gateway:8080"]
         labels:
           cluster: compose

@@ -120,15 +120,17 @@ tests:
   - name: a queue that drains, and one that does not
     interval: 1m
     input_series:
-      - series: redis_key_size{job="diststore-queues", key="queue:mail"}
+      - series: diststore_queue_length{type="list", key="queue:mail"}
         values: 20000x10 0x30
-      - series: redis_key_size{job="diststore-queues", key="queue:video"}
+      - series: diststore_queue_length{type="list", key="queue:video"}
         values: 20000x40
+      - series: diststore_queue_length{type="zset", key="ranking"}
+        values: 90000x40
     alert_rule_test:
       - alertname: DiststoreQueueLong
         eval_time: 35m
         exp_alerts:
-          - exp_labels: {job: diststore-queues, key: "queue:video", severity: warning}
+          - exp_labels: {key: "queue:video", severity: warning}
             exp_annotations:
-              summary: "queue:video has 20000 elements"
+              summary: "20000 elements wait in queue:video"
               description: "Runbook: docs/runbooks/alerts.md#diststorequeuelong"

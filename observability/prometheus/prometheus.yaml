@@ -23,10 +23,12 @@ scrape_configs:
     #   cert_file: /etc/prometheus/client.pem # only if the servers have an Https:ClientCaFile
     #   key_file: /etc/prometheus/client-key.pem
 
-  # For the lengths of queues: redis_exporter --redis.addr=10.0.0.20:6379 --check-keys='queue:*,bull:*:wait'
+  # The longest queues. Each node and gateway reports the same ones, so two targets are enough. Give this job the same
+  # access token and TLS settings as the first one.
   - job_name: diststore-queues
+    metrics_path: /v1/queues/metrics
     static_configs:
-      - targets: ["127.0.0.1:9121"]
+      - targets: ["10.0.0.11:8181", "10.0.0.12:8181"]
         labels:
           cluster: main
 

@@ -41,9 +41,7 @@ internal sealed partial class CallerFilter(
         .Where(static call => call.IsDefined(typeof(OperatorCallAttribute)))
         .ToFrozenSet();
 
-    private readonly Counter<long>? _refusedCalls = meters
-        ?.CreateFor(settings.Name, MeterName)
-        .CreateCounter<long>("diststore.calls.refused", description: "Calls that their caller may not make.");
+    private readonly Counter<long>? _refusedCalls = CreateCounter(meters, settings.Name);
 
     private readonly HashSet<string> _loggedMethods = []; // guarded by itself
 
@@ -141,6 +139,16 @@ internal sealed partial class CallerFilter(
         }
 
         return Task.FromException(new UnauthorizedAccessException($"{call} is not for this caller"));
+    }
+
+    // The counter begins at zero. Otherwise a rate would miss the first refusal.
+    private static Counter<long>? CreateCounter(IMeterFactory? meters, string node)
+    {
+        Counter<long>? counter = meters
+            ?.CreateFor(node, MeterName)
+            .CreateCounter<long>("diststore.calls.refused", description: "Calls that their caller may not make.");
+        counter?.Add(0, NodeMeters.TagOf(node));
+        return counter;
     }
 
     [LoggerMessage(

@@ -31,6 +31,8 @@ internal static class HotKeyRanking
         long heldKeyCountOfAllNodes
     )
     {
+        // Clients also ask for keys that do not exist, such as an empty queue. No node holds them, so they get no rank.
+        holderCounts = Array.FindAll(holderCounts, static nodes => nodes > 0);
         var groups = new List<RankHolders>();
         for (int firstRank = 1; firstRank <= holderCounts.Length; firstRank *= 2)
         {
@@ -38,14 +40,11 @@ internal static class HotKeyRanking
             groups.Add(new RankHolders(firstRank, lastRank, holderCounts.Take((firstRank - 1)..lastRank).Average()));
         }
 
-        // Clients also read keys that do not exist. Such a key has a rank, but no node holds it, and clusterKeyCount
-        // does not count it.
-        int existingRankedKeys = holderCounts.Count(static nodes => nodes > 0);
-        if (clusterKeyCount > existingRankedKeys)
+        if (clusterKeyCount > holderCounts.Length)
         {
-            long unrankedKeys = clusterKeyCount - existingRankedKeys;
+            long unrankedKeys = clusterKeyCount - holderCounts.Length;
             double averageHolders = Math.Max(0, heldKeyCountOfAllNodes - holderCounts.Sum()) / (double)unrankedKeys;
-            groups.Add(new RankHolders(holderCounts.Length + 1, holderCounts.Length + unrankedKeys, averageHolders));
+            groups.Add(new RankHolders(holderCounts.Length + 1, clusterKeyCount, averageHolders));
         }
 
         return [.. groups];

@@ -35,6 +35,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         {
             ClientCommand client => IsValid(client),
             ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
+            ReadQueues read => read.Prefix?.Length <= KeyRules.MaxBytes,
             CountSubscribers count => count.Channel?.Length <= Channels.MaxChannelBytes,
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
@@ -188,6 +189,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 ExecuteSpec(client, keys, reply);
                 break;
             case ReadElements read:
+                read.Evaluate(keys, reply, pageBytes);
+                break;
+            case ReadQueues read:
                 read.Evaluate(keys, reply, pageBytes);
                 break;
             case ImmediateReply immediate:

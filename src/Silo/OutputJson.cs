@@ -10,7 +10,14 @@ namespace Diststore.Silo;
 internal sealed partial class OutputJson : JsonSerializerContext;
 
 /// <summary>The output of <c>--verify</c>.</summary>
-internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, long Sequence, long Epoch);
+internal sealed record VerifiedBackup(
+    string Cluster,
+    long Entries,
+    long Bytes,
+    long Sequence,
+    long Epoch,
+    DateTimeOffset MadeAt
+);
 
 /// <summary>The output of <c>--voters</c>.</summary>
 internal sealed record VoterList(IEnumerable<ListedVoter> Voters);

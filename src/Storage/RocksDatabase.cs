@@ -23,6 +23,7 @@ internal enum ColumnFamily
     Local = 5,
     Expiries = 6,
     Values = 7,
+    Lengths = 8,
 }
 
 /// <summary>

@@ -42,6 +42,7 @@ internal static class RocksDbOptions
         "local",
         "expiries",
         "values",
+        "lengths",
     ];
 
     /// <summary>Returns the options of the whole database. The write buffers grow with the block cache.</summary>

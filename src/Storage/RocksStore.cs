@@ -63,7 +63,7 @@ public sealed partial class RocksStore : IStore
         _scanner = new StoreScanner(_rocksDb, entryRows, _snapshots);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
-        _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId);
+        _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId, options.TimeProvider);
         _writer = new StoreWriter(_rocksDb, cache, directory, _instruments, options, opened);
         _committer = new GroupCommitter(
             _writer,
@@ -560,6 +560,9 @@ public sealed partial class RocksStore : IStore
         }
 
         public HeaderPage ScanHeaders(HeaderScan scan) => store._scanner.ScanHeaders(scan, _snapshot);
+
+        public List<string> ReadLongest(byte type, string prefix, int limit) =>
+            store._scanner.ReadLongest(type, prefix, limit, _snapshot);
 
         public void Dispose()
         {

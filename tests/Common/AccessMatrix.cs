@@ -73,6 +73,8 @@ internal static class AccessMatrix
         new("GET /v1/kv/{key}", "read", "/v1/kv/{k}"),
         new("GET /v1/elements/{key}", "read", "/v1/elements/{k}"),
         new("GET /v1/databases", "read", "/v1/databases", TakesPrefixes: false),
+        new("GET /v1/queues", "read", "/v1/queues?prefix={k}"),
+        new("GET /v1/queues/metrics", "read", "/v1/queues/metrics?prefix={k}"),
         new("GET /get/{key}", "read", "/get/{k}"),
         new("GET /getlocal/{key}", "read", "/getlocal/{k}"),
         new("GET /list", "read", "/list", Shows: Inside),

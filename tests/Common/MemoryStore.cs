@@ -809,6 +809,21 @@ public sealed class MemoryStore : IStore
             }
         }
 
+        public List<string> ReadLongest(byte type, string prefix, int limit)
+        {
+            lock (store._gate)
+            {
+                IEnumerable<string> keys = store
+                    ._entries.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal))
+                    .Where(key => ClassOf(key).Type == type)
+                    .OrderBy(key => ClassOf(key).Group)
+                    .ThenBy(static key => key, KeyOrder.Instance);
+                return [.. keys.Take(limit)];
+            }
+
+            LengthClass ClassOf(string key) => LengthIndex.ClassOf(Find(key)?.Format.Encode());
+        }
+
         public void Dispose()
         {
             lock (store._gate)

@@ -67,7 +67,13 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
 
         // The full sync has one entry or none, depending on the order of write and sync.
         Assert.Contains($"kind=\"full\",node=\"{learner}\"", shown, StringComparison.Ordinal);
-        Assert.Equal(1, Value(shown, "diststore_reads_missed_total", "node=\"node-1\""));
+        Assert.Equal(1, Value(shown, "diststore_cache_reads_total", "node=\"node-1\""));
+        Assert.NotNull(Value(shown, "diststore_replica_lag", $"node=\"{primary}\""));
+        Assert.Null(Value(shown, "diststore_replica_lag", $"node=\"{learner}\""));
+
+        // Otherwise a rate would miss the first error.
+        Assert.Equal(0, Value(shown, "diststore_http_errors_total", "node=\"node-1\""));
+        Assert.Equal(0, Value(shown, "diststore_writes_total", $"node=\"{primary}\",outcome=\"unknown\""));
         foreach (string node in new[] { "node=\"node-1\"", "node=\"node-2\"" })
         {
             Assert.Equal(1, Value(shown, "diststore_sequence_pending", node));

@@ -126,7 +126,7 @@ public sealed partial class TelemetryDocumentTests
                 && !file.Contains("/Client/", StringComparison.Ordinal)
             );
 
-    [GeneratedRegex(@"(?:Create\w+(?:<\w+>)?|Gauge|Counter)\(\s*""((?:diststore|http)\.[a-z._]+)""")]
+    [GeneratedRegex(@"(?:Create\w+(?:<\w+>)?|Gauge|Counter)\(\s*(?:text,\s*)?""((?:diststore|http)[._][a-z._]+)""")]
     private static partial Regex Instrument();
 
     [GeneratedRegex(@"[`| ]((?:diststore|http)_[a-z_]+)")]

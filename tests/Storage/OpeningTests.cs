@@ -51,7 +51,7 @@ public sealed class OpeningTests : IDisposable
             db.Put(MetaRows.Identity, new RowWriter().Int(MetaRows.Format - 1).Written);
         }
 
-        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 7, this one reads 8)");
+        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9)");
     }
 
     [Fact]

@@ -29,6 +29,12 @@ internal sealed class CheckCommand : CliCommand
         HelpName = "N|NAMES",
     };
 
+    private readonly Option<int> _gateways = new("--gateways")
+    {
+        Description = "Expected number of gateways. Without it, a lost gateway is only an event.",
+        HelpName = "N",
+    };
+
     private readonly Option<string?> _wait = new("--wait")
     {
         Description =
@@ -48,7 +54,7 @@ internal sealed class CheckCommand : CliCommand
             "diststore check --nodes a,b,c --wait 5m"
         )
     {
-        AddParameters(_masters, _nodes, _wait);
+        AddParameters(_masters, _nodes, _gateways, _wait);
     }
 
     /// <summary>Maps every failure to "critical", because monitoring systems know only the health levels.</summary>
@@ -108,7 +114,7 @@ internal sealed class CheckCommand : CliCommand
             throw new UsageException("--masters must be 1 or 2, --nodes a positive number or names");
         }
 
-        return new ExpectedCluster(masters, count, names);
+        return new ExpectedCluster(masters, count, names, parsed.GetValue(_gateways));
     }
 
     private static async Task<Health> CheckOnceAsync(

@@ -15,7 +15,7 @@ internal sealed class DeleteCommand : ClusterCommand
     };
     private readonly Option<string?> _prefix = new("--prefix")
     {
-        Description = "Delete all keys that begin with this.",
+        Description = "Delete all keys that begin with this. For the Redis databases 1 to 15, add --db.",
         HelpName = "PREFIX",
     };
     private readonly Option<bool> _all = new("--all") { Description = "Delete all keys of the cluster." };
@@ -62,15 +62,24 @@ internal sealed class DeleteCommand : ClusterCommand
             return await PrintWriteAsync(parsed, key, result);
         }
 
-        if (parsed.GetValue(_ifVersion) is not null || parsed.GetValue(_database) is not null)
+        if (parsed.GetValue(_ifVersion) is not null)
         {
-            throw new UsageException("--if-version and --db need a single KEY");
+            throw new UsageException("--if-version needs a single KEY");
+        }
+
+        // An empty variable of a script must not delete a whole database.
+        string? database = parsed.GetValue(_database);
+        KeySelection selection = _database.Select(parsed, prefix ?? "");
+        if (database is not null && (string.IsNullOrEmpty(prefix) || !selection.Includes(selection.Prefix)))
+        {
+            throw new UsageException("--db needs a KEY, or a prefix within the database; FLUSHDB deletes all its keys");
         }
 
         if (!parsed.GetValue(_yes))
         {
-            KeyCount count = await client.CountAsync(prefix ?? "", options: null, cancellationToken);
-            string which = all ? "of the cluster" : $"with the prefix '{prefix}'";
+            KeyCount count = await selection.CountAsync(client, cancellationToken);
+            string where = database is null ? "" : $" in database {database}";
+            string which = all ? "of the cluster" : $"with the prefix '{prefix}'{where}";
             string question = $"Delete all {count.Keys:N0} keys {which}?";
             if (!await Prompts.ConfirmAsync(Terminal, question, "--yes", cancellationToken))
             {
@@ -80,7 +89,7 @@ internal sealed class DeleteCommand : ClusterCommand
 
         long deleted = prefix is null
             ? await client.DeleteAllAsync(cancellationToken)
-            : await client.DeletePrefixAsync(prefix, cancellationToken);
+            : await client.DeletePrefixAsync(selection.Prefix, cancellationToken);
         return await PrintAsync(parsed, new DeleteOutput(deleted), $"{deleted}", $"{deleted:N0} deleted");
     }
 }

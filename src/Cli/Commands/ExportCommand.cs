@@ -91,17 +91,24 @@ internal sealed class ExportCommand : ClusterCommand
     )
     {
         long keyCount = 0;
-        int code = ExitCode.Success;
+        long skippedCount = 0;
+        string? firstSkipped = null;
+        var selection = KeySelection.Of(prefix);
         using var progress = new ProgressLine(Terminal);
         var buffer = new ArrayBufferWriter<byte>(BufferBytes);
         await using Utf8JsonWriter json = EntryJson.Writer(buffer);
         var options = new ListOptions { Consistency = Consistency.Strong };
         await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellationToken))
         {
+            if (!selection.Includes(entry.Key))
+            {
+                continue;
+            }
+
             if (CollectionInfo.Of(entry.Info) is not null)
             {
-                Terminal.Report($"skipped the Redis collection '{EscapedText.Of(entry.Key)}'; import --to can copy it");
-                code = ExitCode.Refused;
+                skippedCount++;
+                firstSkipped ??= entry.Key;
                 continue;
             }
 
@@ -116,6 +123,15 @@ internal sealed class ExportCommand : ClusterCommand
         }
 
         await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
-        return (keyCount, code);
+        if (firstSkipped is null)
+        {
+            return (keyCount, ExitCode.Success);
+        }
+
+        Terminal.Report(
+            $"skipped {skippedCount:N0} Redis collections, such as '{EscapedText.Of(firstSkipped)}'. An export holds only "
+                + "strings; use 'diststore backup', or 'diststore import redis://... --to redis://...' for a copy"
+        );
+        return (keyCount, ExitCode.Refused);
     }
 }

@@ -9,7 +9,7 @@ internal sealed class KeysCommand : ClusterCommand
 {
     private readonly Argument<string?> _prefix = new("prefix")
     {
-        Description = "Only keys that begin with this.",
+        Description = @"Only keys that begin with this. With a *, it is a pattern of Redis; \* is the character.",
         HelpName = "PREFIX",
         Arity = ArgumentArity.ZeroOrOne,
     };
@@ -30,6 +30,7 @@ internal sealed class KeysCommand : ClusterCommand
             shared,
             "diststore keys",
             "diststore keys images/",
+            "diststore keys 'bull:*:wait' --db 1",
             "diststore keys sessions/ --count",
             "diststore keys old/ -0 | xargs -0 -r -n 1 diststore delete --"
         )
@@ -44,9 +45,12 @@ internal sealed class KeysCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string prefix = _database.ToStored(parsed, parsed.GetValue(_prefix) ?? "");
+        string wanted = parsed.GetValue(_prefix) ?? "";
+        bool isPattern = wanted.Contains('*');
+        string start = isPattern ? wanted[..wanted.AsSpan().IndexOfAny(@"*?[\")] : wanted;
+        KeySelection selection = _database.Select(parsed, start);
+        var options = new ListOptions { Match = isPattern ? _database.ToStored(parsed, wanted) : null };
         int databasePrefixLength = _database.ToStored(parsed, "").Length;
-        bool hidesOtherDatabases = parsed.GetValue(_database) == "0";
         bool isNulSeparated = parsed.GetValue(_nulSeparated);
         OutputKind output = OutputOf(parsed);
         Option<bool>[] exclusiveOptions = [_values, _count, _nulSeparated];
@@ -60,9 +64,14 @@ internal sealed class KeysCommand : ClusterCommand
             throw new UsageException("--null cannot be combined with JSON");
         }
 
+        IAsyncEnumerable<EntryInfo> infos = client
+            .ListAsync(selection.Prefix, options, cancellationToken)
+            .Where(info => selection.Includes(info.Key));
         if (parsed.GetValue(_count))
         {
-            KeyCount count = await CountAsync(client, prefix, hidesOtherDatabases, cancellationToken);
+            KeyCount count = isPattern
+                ? await infos.AggregateAsync(new KeyCount(0, 0), Add, cancellationToken)
+                : await selection.CountAsync(client, cancellationToken);
             string table = $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values without large collections";
             return await PrintAsync(parsed, count, $"{count.Keys}", table);
         }
@@ -76,9 +85,11 @@ internal sealed class KeysCommand : ClusterCommand
 
         if (parsed.GetValue(_values))
         {
-            await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options: null, cancellationToken))
+            await foreach (
+                DiststoreEntry entry in client.ListEntriesAsync(selection.Prefix, options, cancellationToken)
+            )
             {
-                if (!IsHidden(entry.Key))
+                if (selection.Includes(entry.Key))
                 {
                     await Terminal.Text.WriteLineAsync(Line(AsInDatabase(entry.Info), entry, output));
                 }
@@ -87,8 +98,7 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        IAsyncEnumerable<EntryInfo> infos = client.ListAsync(prefix, options: null, cancellationToken);
-        await foreach (EntryInfo info in infos.Where(info => !IsHidden(info.Key)).Select(AsInDatabase))
+        await foreach (EntryInfo info in infos.Select(AsInDatabase))
         {
             if (isNulSeparated)
             {
@@ -102,36 +112,10 @@ internal sealed class KeysCommand : ClusterCommand
 
         return ExitCode.Success;
 
-        bool IsHidden(string key) =>
-            hidesOtherDatabases && key.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal);
-
         EntryInfo AsInDatabase(EntryInfo info) => info with { Key = info.Key[databasePrefixLength..] };
     }
 
-    private static async Task<KeyCount> CountAsync(
-        DiststoreClient client,
-        string prefix,
-        bool hidesOtherDatabases,
-        CancellationToken cancellationToken
-    )
-    {
-        // Counts even if all keys are hidden, so that an outage or a wrong token is reported.
-        KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
-        if (hidesOtherDatabases && prefix.StartsWith(DatabaseOption.Reserved, StringComparison.Ordinal))
-        {
-            return new KeyCount(0, 0);
-        }
-
-        if (hidesOtherDatabases && DatabaseOption.Reserved.StartsWith(prefix, StringComparison.Ordinal))
-        {
-            KeyCount hidden = await client.CountAsync(DatabaseOption.Reserved, options: null, cancellationToken);
-
-            // Keys can be added between the two counts.
-            return new KeyCount(Math.Max(0, count.Keys - hidden.Keys), Math.Max(0, count.Bytes - hidden.Bytes));
-        }
-
-        return count;
-    }
+    private static KeyCount Add(KeyCount count, EntryInfo info) => new(count.Keys + 1, count.Bytes + (info.Size ?? 0));
 
     private static string Line(EntryInfo info, OutputKind output) =>
         output switch

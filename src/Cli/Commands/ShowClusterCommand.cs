@@ -5,7 +5,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Shows the masters and all live nodes, once or continuously.</summary>
+/// <summary>Shows the masters and all nodes, once or continuously.</summary>
 internal sealed class ShowClusterCommand : ClusterCommand
 {
     // The timeout of each call with --watch. The timeout is short, because the screen shows the old state while a call
@@ -21,7 +21,7 @@ internal sealed class ShowClusterCommand : ClusterCommand
     public ShowClusterCommand(SharedOptions shared)
         : base(
             "cluster",
-            "Show all live nodes with their roles and replication lag, and the gateways.",
+            "Show all nodes with their roles and replication lag, and the gateways.",
             shared,
             "diststore cluster",
             "diststore cluster --watch",

@@ -26,7 +26,7 @@ internal sealed class VotersCommand : CliCommand
     public VotersCommand(SharedOptions shared)
         : base(
             "voters",
-            "Show or replace the nodes that keep the membership and the masters' view.",
+            "Show or replace the nodes that keep the membership and the masters' view. Exit code 1: one is lost.",
             shared,
             "diststore voters",
             "diststore voters replace 10.0.0.13 10.0.0.14"
@@ -56,15 +56,14 @@ internal sealed class VotersCommand : CliCommand
             ["--voters", string.Join(' ', request), .. settings],
             cancellationToken
         );
+        ListedVoter[] voters = CliJson.Parse<VoterList>(output).Voters;
         bool isJson = OutputOf(parsed) == OutputKind.Json;
-        await Terminal.Text.WriteLineAsync(isJson ? output : JsonToText(output));
-        return ExitCode.Success;
-    }
+        await Terminal.Text.WriteLineAsync(isJson ? output : string.Join('\n', voters.Select(Line)));
 
-    private static string JsonToText(string json)
-    {
-        VoterList list = CliJson.Parse<VoterList>(json);
-        return string.Join('\n', list.Voters.Select(Line));
+        // After a change, the exit code says that it was done. An address of Cluster:Join may belong to a former voter.
+        bool isKnown = voters.Any(static voter => voter.Role != "none");
+        bool isVoterLost = voters.Any(static voter => voter.Role != "none" && !voter.Answers);
+        return request is ["show"] && (isVoterLost || !isKnown) ? ExitCode.Negative : ExitCode.Success;
     }
 
     private static string Line(ListedVoter voter)

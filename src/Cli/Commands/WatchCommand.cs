@@ -100,9 +100,11 @@ internal sealed class WatchCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
+        var selection = KeySelection.Of(watch.Prefix ?? "");
         try
         {
-            await foreach (Change change in client.WatchAsync(watch, cancellationToken))
+            IAsyncEnumerable<Change> changes = client.WatchAsync(watch, cancellationToken);
+            await foreach (Change change in changes.Where(change => selection.Includes(change.Key ?? "")))
             {
                 await Terminal.Text.WriteLineAsync(ChangeLines.Format(change, output));
                 await Terminal.Text.FlushAsync(cancellationToken);

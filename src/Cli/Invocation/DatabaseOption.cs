@@ -19,4 +19,10 @@ internal sealed class DatabaseOption : Option<string?>
     /// <summary>Returns the stored form of a key or a prefix.</summary>
     public string ToStored(ParseResult parsed, string key) =>
         parsed.GetValue(this) is null or "0" ? key : $"{Reserved}{parsed.GetValue(this)}/{key}";
+
+    /// <summary>Returns the keys of the chosen database that have a prefix.</summary>
+    public KeySelection Select(ParseResult parsed, string prefix) =>
+        parsed.GetValue(this) == "0"
+            ? new KeySelection(prefix, HidesDatabases: true)
+            : KeySelection.Of(ToStored(parsed, prefix));
 }

@@ -31,6 +31,7 @@ internal sealed record WriteOutput(string Status, string Key, string? Version);
 internal sealed record ClusterOutput(
     MastersState? Masters,
     IEnumerable<NodeOutput> Nodes,
+    IReadOnlyList<MissingNode> Down,
     IReadOnlyList<GatewayState> Gateways,
     string? WritesRefused,
     string? WritesRefusedBecause,

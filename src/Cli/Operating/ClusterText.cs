@@ -48,6 +48,7 @@ internal static class ClusterText
         return new ClusterOutput(
             state.Masters,
             liveRows.Select(static row => OutputOf(row, row.Node!)),
+            state.Down,
             state.Gateways,
             state.WritesRefused,
             state.WritesRefusedBecause,
@@ -61,7 +62,7 @@ internal static class ClusterText
     private static string PlainLine(NodeSummary row)
     {
         long? keyCount = row.Node is { IsReachable: true } ? row.Node.Keys : null;
-        string missingSince = row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : "";
+        string missingSince = (row.Missing ?? row.Down)?.Since is { } since ? EntryJson.Timestamp(since) : "";
         return string.Join(
             '\t',
             row.Name,
@@ -134,6 +135,7 @@ internal static class ClusterText
         row switch
         {
             { Missing: { } missing } => missing.StateText(),
+            { Down.Since: { } since } => $"down since {EntryJson.Timestamp(since)}",
             { State: "silent" } => "does not answer",
             { State: "syncing", SyncedFraction: { } synced } =>
                 $"syncing, has {Math.Floor(synced * 100):F0} % of the keys",

@@ -13,7 +13,14 @@ namespace Diststore.Cli.Operating;
 internal sealed record BackupReport(string Json, string Description);
 
 /// <summary>The parsed JSON output of <c>diststored --verify</c>.</summary>
-internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, long Sequence, long Epoch);
+internal sealed record VerifiedBackup(
+    string Cluster,
+    long Entries,
+    long Bytes,
+    long Sequence,
+    long Epoch,
+    DateTimeOffset MadeAt
+);
 
 /// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
 internal sealed class Daemon(Terminal terminal)
@@ -183,8 +190,8 @@ internal sealed class Daemon(Terminal terminal)
             VerifiedBackup backup = CliJson.Parse<VerifiedBackup>(line);
             return new BackupReport(
                 line,
-                $"a backup of the cluster {backup.Cluster}: {backup.Entries:N0} entries up to "
-                    + $"{backup.Epoch}-{backup.Sequence}, {Bytes.Text(backup.Bytes)}"
+                $"a backup of the cluster {backup.Cluster}, made {backup.MadeAt.UtcDateTime:s}Z: "
+                    + $"{backup.Entries:N0} entries up to {backup.Epoch}-{backup.Sequence}, {Bytes.Text(backup.Bytes)}"
             );
         }
         catch (JsonException exception)

@@ -19,7 +19,8 @@ internal enum HealthLevel
 /// <param name="Masters">The number of masters in sync.</param>
 /// <param name="Nodes">The number of live nodes. Ignored if <c>NodeNames</c> is not empty.</param>
 /// <param name="NodeNames">The names of the nodes that must be live; empty if only their number matters.</param>
-internal sealed record ExpectedCluster(int Masters, int Nodes, string[] NodeNames);
+/// <param name="Gateways">The number of gateways that are ready.</param>
+internal sealed record ExpectedCluster(int Masters, int Nodes, string[] NodeNames, int Gateways = 0);
 
 /// <summary>The health of a cluster.</summary>
 /// <param name="Level">The worst level of the findings.</param>
@@ -34,13 +35,19 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     public static Health Of(ClusterState state, ExpectedCluster expected)
     {
         string[] errors = [.. FindErrors(state)];
-        string[] warnings = [.. FindWarnings(state, expected.Masters), .. FindAbsentNodes(state, expected)];
+        List<string> warnings = [.. FindWarnings(state, expected.Masters), .. FindAbsentNodes(state, expected)];
+        int readyGateways = state.Gateways.Count(static gateway => gateway.IsReady);
+        if (readyGateways < expected.Gateways)
+        {
+            warnings.Add($"{readyGateways} of {expected.Gateways} gateways are ready");
+        }
+
         if (errors.Length > 0)
         {
             return new Health(HealthLevel.Critical, [.. errors, .. warnings]);
         }
 
-        if (warnings.Length > 0)
+        if (warnings.Count > 0)
         {
             return new Health(HealthLevel.Warning, warnings);
         }

@@ -4,14 +4,14 @@ using Diststore.Client;
 namespace Diststore.Cli.Operating;
 
 /// <summary>
-/// The state of a live node or of a missing master. A node is <em>live</em> while it
+/// The state of a live node, of a missing master, or of a node that is down. A node is <em>live</em> while it
 /// is in the membership, even if it does not answer. A master is <em>missing</em> while the cluster waits for its
 /// return. A master can be both live and missing.
 /// </summary>
 /// <param name="Name">The node's name.</param>
 /// <param name="Role">
 /// The role in the current view, or <c>cache</c> for a node that is not a master. The role is <c>none</c> for a
-/// stopped master that the view names only in a restart grace.
+/// node that is down, and for a stopped master that the view names only in a restart grace.
 /// </param>
 internal sealed record NodeSummary(string Name, string Role)
 {
@@ -20,6 +20,9 @@ internal sealed record NodeSummary(string Name, string Role)
 
     /// <summary>The details if the node is a missing master; otherwise null.</summary>
     public MissingNode? Missing { get; private init; }
+
+    /// <summary>The details if the node is down, and no missing master; otherwise null.</summary>
+    public MissingNode? Down { get; private init; }
 
     /// <summary>The number of changes that the primary has applied and the node has not, or null if unknown.</summary>
     public long? Behind { get; private init; }
@@ -32,17 +35,20 @@ internal sealed record NodeSummary(string Name, string Role)
     /// <summary>For a learner, its number of keys divided by the primary's, 0 to 1; null for other nodes.</summary>
     public double? SyncedFraction { get; private init; }
 
-    /// <summary>The state: <c>up</c>, <c>syncing</c>, <c>silent</c>, <c>maintenance</c> or <c>missing</c>.</summary>
+    /// <summary>
+    /// The state: <c>up</c>, <c>syncing</c>, <c>silent</c>, <c>maintenance</c>, <c>missing</c> or <c>down</c>.
+    /// </summary>
     public string State =>
         this switch
         {
             { Missing: { } missing } => missing.IsInMaintenance ? "maintenance" : "missing",
+            { Down: not null } => "down",
             { Node.IsReachable: false } => "silent",
             { Role: "learner" } => "syncing",
             _ => "up",
         };
 
-    /// <summary>Returns a summary for each live node, then for each missing master.</summary>
+    /// <summary>Returns a summary for each live node, then for each missing master, then for the others.</summary>
     public static IReadOnlyList<NodeSummary> Of(ClusterState state)
     {
         NodeState? primary = state.Nodes.FirstOrDefault(static node => node is { Role: "primary", IsReachable: true });
@@ -61,6 +67,15 @@ internal sealed record NodeSummary(string Name, string Role)
             {
                 rows.Add(new NodeSummary(missing.Name, RoleIn(state.Masters!, missing.Name)) { Missing = missing });
             }
+        }
+
+        foreach (
+            MissingNode down in state
+                .Down.ExceptBy(rows.Select(static row => row.Name), static node => node.Name)
+                .ToArray()
+        )
+        {
+            rows.Add(new NodeSummary(down.Name, Role: "none") { Down = down });
         }
 
         return rows;

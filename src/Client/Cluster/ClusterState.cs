@@ -24,6 +24,13 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
     /// <summary>The reason why no failover is possible, as text, or null if a failover is possible.</summary>
     public string? NoFailoverBecause { get; init; }
 
+    /// <summary>The nodes that have left the membership by a failure, and that no operator has forgotten.</summary>
+    public IReadOnlyList<MissingNode> Down
+    {
+        get => field ?? [];
+        init;
+    }
+
     /// <summary>The gateways that have reported to a node in the last ten seconds.</summary>
     public IReadOnlyList<GatewayState> Gateways
     {
@@ -86,9 +93,9 @@ public sealed record MastersState
     }
 }
 
-/// <summary>A master that is missing.</summary>
+/// <summary>A master that is missing, or a node that is down.</summary>
 /// <param name="Name">The name.</param>
-/// <param name="Since">The time at which the master went missing.</param>
+/// <param name="Since">The time at which the node went missing.</param>
 public sealed record MissingNode(string Name, DateTimeOffset? Since)
 {
     /// <summary>Indicates whether an operator announced that the master will be stopped for a while.</summary>

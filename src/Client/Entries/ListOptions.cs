@@ -9,6 +9,12 @@ public sealed record ListOptions : CallOptions
     /// <summary>Begins after this key, which need not exist.</summary>
     public string? After { get; init; }
 
+    /// <summary>
+    /// Lists only the keys that match this pattern of Redis, such as <c>bull:*:wait</c>; at most 256 bytes. The server
+    /// reads all keys that begin like the pattern.
+    /// </summary>
+    public string? Match { get; init; }
+
     /// <summary>The number of keys per request, 1 to <see cref="MaxPageSize"/>.</summary>
     public int PageSize { get; init; } = MaxPageSize;
 

@@ -194,7 +194,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
 
         ReadOptions? consistency = options?.Consistency == Consistency.Strong ? ReadOptions.Strong : null;
         string valuesQuery = includeValues ? "&values=true" : "";
-        string target = $"/v1/kv?limit={limit}{valuesQuery}{RangeQuery(prefix, after)}";
+        string matchQuery = options?.Match is { } match ? $"&match={Keys.Escape(match)}" : "";
+        string target = $"/v1/kv?limit={limit}{valuesQuery}{matchQuery}{RangeQuery(prefix, after)}";
         var call = new Call("list", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
         return runner.RunJsonAsync(
             call.WithConsistency(consistency, session),

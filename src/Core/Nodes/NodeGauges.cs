@@ -64,6 +64,12 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
             () => ServedThroughSequence()
         );
         AddGauge(
+            "diststore.replica.lag",
+            "{write}",
+            "Writes that the other master has not confirmed. Only the primary reports it.",
+            () => roleManager.ReplicaLag
+        );
+        AddGauge(
             "diststore.sequence.verified",
             unit: null,
             "The last sequence at which a scrub found the store intact; 0 for none.",

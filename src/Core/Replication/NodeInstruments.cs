@@ -30,7 +30,6 @@ internal sealed class NodeInstruments
     private readonly Counter<long>? _evictedEntries;
     private readonly Counter<long>? _requeuedPops;
     private readonly Counter<long>? _syncedEntries;
-    private readonly Counter<long>? _misses;
     private readonly Counter<long>? _queriesSent;
     private readonly Counter<long>? _queriesAnswered;
     private readonly Counter<long>? _queriesTimedOut;
@@ -57,7 +56,6 @@ internal sealed class NodeInstruments
             "{entry}",
             "Entries received while syncing as a learner: in a full sync, or as changes."
         );
-        _misses = Counter("diststore.reads.missed", "{read}", "Reads that were not answered from what the node holds.");
 
         _queriesSent = Counter("diststore.whohas.sent", "{query}", "Who-has queries sent.");
         _queriesAnswered = Counter("diststore.whohas.answered", "{query}", "Who-has queries that were answered.");
@@ -72,6 +70,13 @@ internal sealed class NodeInstruments
             "{datagram}",
             "Datagrams dropped as malformed, not authentic or in excess."
         );
+
+        // The counters of trouble begin at zero. Otherwise a rate would miss their first increase.
+        _writes?.Add(0, _nodeTag, MayBeRetriedTag);
+        _writes?.Add(0, _nodeTag, UnknownTag);
+        _requeuedPops?.Add(0, _nodeTag);
+        _queriesTimedOut?.Add(0, _nodeTag);
+        _refusedDatagrams?.Add(0, _nodeTag);
     }
 
     /// <summary>The meter; null if nothing is recorded. The <see cref="IMeterFactory"/> disposes of it.</summary>
@@ -92,9 +97,6 @@ internal sealed class NodeInstruments
     /// <summary>Counts entries that this node has received as a learner.</summary>
     public void Synced(SyncKind kind, int entries) =>
         _syncedEntries?.Add(entries, _nodeTag, new("kind", kind == SyncKind.Full ? "full" : "changes"));
-
-    /// <summary>Counts keys that were read and could not be answered from the data of this node.</summary>
-    public void ReadMissed(int keys = 1) => _misses?.Add(keys, _nodeTag);
 
     public void QuerySent() => _queriesSent?.Add(1, _nodeTag);
 

@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Primary.Replica;
 using Diststore.Core.Replication.Secondary;
 
 namespace Diststore.Core.Replication;
@@ -17,6 +18,7 @@ internal sealed class RoleManager
     private readonly NodeContext _context;
     private readonly Action<Batch> _onApplied;
     private volatile ReadSource _readSource = ReadSource.None;
+    private volatile PrimaryRole? _primary;
     private volatile Learner? _learner;
     private bool _hasStopped;
     private FreshnessTimestamp _enteredAt; // when this node began to act in its view
@@ -53,10 +55,13 @@ internal sealed class RoleManager
         get
         {
             _context.AssertOnScheduler();
-            return field;
+            return _primary;
         }
-        private set;
+        private set => _primary = value;
     }
+
+    /// <summary>See <see cref="ReplicaProgress.Lag"/>; null unless this node is the primary. Thread-safe.</summary>
+    public long? ReplicaLag => _primary?.OtherMaster.Lag;
 
     /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
     public Learner? Learner

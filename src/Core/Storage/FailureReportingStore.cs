@@ -178,6 +178,9 @@ internal sealed class FailureReportingStore(
 
         public HeaderPage ScanHeaders(HeaderScan scan) => store.ReadAndReport(() => inner.ScanHeaders(scan));
 
+        public List<string> ReadLongest(byte type, string prefix, int limit) =>
+            store.ReadAndReport(() => inner.ReadLongest(type, prefix, limit));
+
         public void Dispose() => inner.Dispose();
     }
 }

@@ -23,5 +23,7 @@ internal sealed class MemoryReader(IStore store) : IKeyReader
 
     public HeaderPage ScanHeaders(HeaderScan scan) => throw new TooCostlyException();
 
+    public List<string> ReadLongest(byte type, string prefix, int limit) => throw new TooCostlyException();
+
     public void Dispose() { }
 }

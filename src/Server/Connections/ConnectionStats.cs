@@ -2,6 +2,14 @@ using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Server.Connections;
 
+/// <summary>The kinds of ports for clients.</summary>
+internal enum ClientPortKind
+{
+    Http = 0,
+    Redis = 1,
+    RedisLocalCache = 2,
+}
+
 /// <summary>
 /// The request counters of one connection. Thread-safe.
 /// </summary>
@@ -20,6 +28,9 @@ internal sealed class ConnectionStats
     /// RequestStats.
     /// </summary>
     public string? TokenName { get; set; }
+
+    /// <summary>The port of the connection. Set before its first request.</summary>
+    public ClientPortKind Port { get; set; }
 
     /// <summary>The bytes that the transport has taken, with those of TLS.</summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);

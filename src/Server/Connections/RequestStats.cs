@@ -37,11 +37,12 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     // The number of writes by the name of the access token. Only valid access tokens have a name, so a client cannot
     // make this dictionary grow.
     private readonly Dictionary<string, long> _writesByToken = [];
+    private readonly RequestCounts[] _totals = new RequestCounts[Enum.GetValues<ClientPortKind>().Length];
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
     private double _keyRequests; // the estimated requests for all keys, in _keyWindow
     private long _collectedAt = time.GetTimestamp(); // of the last collection; read also without the lock
 
-    /// <summary>Set when the first Redis client connects.</summary>
+    /// <summary>Set if the process has a Redis port.</summary>
     public Func<CommandStats>? ReadCommandStats { get; set; }
 
     /// <summary>Serves a connection, and collects its counts when it ends.</summary>
@@ -219,6 +220,16 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
         }
     }
 
+    /// <summary>Returns the numbers of requests at a kind of port since the start.</summary>
+    public RequestCounts ReadTotals(ClientPortKind port)
+    {
+        lock (_lock)
+        {
+            CollectAll();
+            return _totals[(int)port];
+        }
+    }
+
     private SampleRate SamplerOf(bool isWrite) => isWrite ? _writeSampler : _readSampler;
 
     private void AddKeyRequest(string key, int weight)
@@ -277,6 +288,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
             _writesByToken[tokenName] = _writesByToken.GetValueOrDefault(tokenName) + (long)counts.Writes;
         }
 
+        _totals[(int)connection.Port] = _totals[(int)connection.Port].Plus(counts);
         _decayedCounts = _decayedCounts.Plus(counts.Times(decayFactor));
     }
 

@@ -89,7 +89,8 @@ public static class Telemetry
     // Health probes and scrapes of the metrics are not traced. Otherwise they would use up MaxTracesPerSecond.
     private static bool IsTraced(HttpContext context) =>
         !context.Request.Path.StartsWithSegments("/health", StringComparison.Ordinal)
-        && context.Request.Path != "/metrics";
+        && context.Request.Path != "/metrics"
+        && context.Request.Path != "/v1/queues/metrics";
 
     /// <summary>
     /// Samples a limited number of requests. Calls between nodes are traced only as a part of a request.

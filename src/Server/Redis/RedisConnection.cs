@@ -50,6 +50,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _connection = connection;
         _connectionServices = connectionServices;
         _tracked = connection.Features.GetRequiredFeature<TrackedConnection>();
+        _tracked.Stats.Port = usesLocalCache ? ClientPortKind.RedisLocalCache : ClientPortKind.Redis;
         _stopping = Services.Cluster.Stopping;
         Socket? socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
         _reader = new RespReader(Services.MaxValueBytes, totalBytes => TryHold(totalBytes - _reader!.HeldBytes));

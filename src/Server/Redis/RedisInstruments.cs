@@ -9,6 +9,9 @@ namespace Diststore.Server.Redis;
 /// <summary>The metrics of the Redis protocol.</summary>
 internal sealed class RedisInstruments
 {
+    // These are reported as zero before the first error. Otherwise a rate would miss that error.
+    private static readonly string[] CodesFromStart = ["LOADING", "UNKNOWN", "OOM", "NOPERM", "WRONGPASS", "ERR"];
+
     private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Histogram<double> _duration;
 
@@ -25,12 +28,7 @@ internal sealed class RedisInstruments
         );
         meter.CreateObservableCounter(
             "diststore.redis.errors",
-            () =>
-                services.Counters.Errors.Select(errors => new Measurement<long>(
-                    errors.Value,
-                    _nodeTag,
-                    new("code", errors.Key)
-                )),
+            () => MeasureErrors(services.Counters),
             "{error}",
             "Errors of Redis clients, by their first word."
         );
@@ -51,6 +49,15 @@ internal sealed class RedisInstruments
 
     public void OnSample(QueuedCommand command) =>
         _duration.Record(command.Duration.TotalSeconds, _nodeTag, new("kind", command.MayWrite ? "write" : "read"));
+
+    private IEnumerable<Measurement<long>> MeasureErrors(RedisCounters counters) =>
+        CodesFromStart
+            .Union(counters.Errors.Keys)
+            .Select(code => new Measurement<long>(
+                counters.Errors.GetValueOrDefault(code),
+                _nodeTag,
+                new("code", code)
+            ));
 
     private IEnumerable<Measurement<long>> MeasureCommands(RedisCounters counters)
     {

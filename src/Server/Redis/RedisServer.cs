@@ -94,6 +94,11 @@ public static class RedisServer
         }
 
         listen.Run(connection => ServeAsync(connection, services, port));
+
+        // The metrics must exist before the first client does. Otherwise a rate would miss the first errors.
+        services
+            .GetRequiredService<IHostApplicationLifetime>()
+            .ApplicationStarted.Register(() => services.GetRequiredService<RedisInstruments>());
     }
 
     // One port serves clients with and without TLS. The first byte of a connection decides. serveWithTls is the

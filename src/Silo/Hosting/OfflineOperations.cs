@@ -120,7 +120,7 @@ internal static class OfflineOperations
 
         BackupInfo backup = ReadBackup(backupFile);
         string effect = storeExists ? "replaces the" : "creates a";
-        return $"{backupFile} is a backup of the cluster '{backup.ClusterId}' "
+        return $"{backupFile} is a backup of the cluster '{backup.ClusterId}', made {backup.MadeAt.UtcDateTime:s}Z, "
             + $"with {FormatCount(backup.Entries)} entries up to {backup.Applied}.\n"
             + $"This {effect} store in {settings.DataPath}.{content} Writes since the backup are lost.";
     }
@@ -207,7 +207,8 @@ internal static class OfflineOperations
             found.Entries,
             found.Bytes,
             found.Applied.Sequence,
-            found.Applied.Epoch
+            found.Applied.Epoch,
+            found.MadeAt
         );
         return JsonSerializer.Serialize(backup, OutputJson.Default.VerifiedBackup);
     }

@@ -20,14 +20,18 @@ internal sealed class DatagramInstruments
             "Datagrams from unknown senders, or too long."
         );
         _failed = meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
+
+        // Otherwise a rate would miss the first increase.
+        _dropped.Add(0, _nodeTag, ReasonOf(unknownSender: true));
+        _dropped.Add(0, _nodeTag, ReasonOf(unknownSender: false));
+        _failed.Add(0, _nodeTag);
     }
 
     /// <summary>Counts a received datagram that was dropped, either for its unknown sender or for its length.</summary>
-    public void Dropped(bool unknownSender)
-    {
-        var reason = new KeyValuePair<string, object?>("reason", unknownSender ? "unknown-sender" : "too-long");
-        _dropped.Add(1, _nodeTag, reason);
-    }
+    public void Dropped(bool unknownSender) => _dropped.Add(1, _nodeTag, ReasonOf(unknownSender));
 
     public void Failed() => _failed.Add(1, _nodeTag);
+
+    private static KeyValuePair<string, object?> ReasonOf(bool unknownSender) =>
+        new("reason", unknownSender ? "unknown-sender" : "too-long");
 }

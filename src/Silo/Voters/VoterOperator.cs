@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Text.Json;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
@@ -11,7 +12,10 @@ public sealed class VoterOperator : IDisposable
 {
     private const string Usage = "show, new, add HOST..., remove HOST... or replace HOST HOST";
 
+    private const int MinProbes = 3;
+
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ServiceProvider _services;
     private readonly VoterConnections _connections;
@@ -312,16 +316,32 @@ public sealed class VoterOperator : IDisposable
         return addresses.Zip(replies).ToDictionary();
     }
 
+    // One probe proves nothing: on a busy machine, this new process alone can miss the timeout of its first connection.
+    // So a voter counts as silent only after several probes, and after SilenceTimeout unless its port is closed.
     private async Task<VoterInfo?> DescribeOneAsync(string address)
     {
-        try
+        long startedAt = TimeProvider.System.GetTimestamp();
+        for (int probes = 1; ; probes++)
         {
-            // The id of the asking voter is empty, because this process is no voter.
-            return await _connections.At(address).DescribeAsync(Guid.Empty).WaitAsync(MetadataClient.AttemptTimeout);
-        }
-        catch (Exception exception) when (exception is HttpRequestException or TimeoutException or IOException)
-        {
-            return null; // shown as a voter that does not answer
+            try
+            {
+                // The id of the asking voter is empty, because this process is no voter.
+                return await _connections.At(address).DescribeAsync(Guid.Empty);
+            }
+            catch (Exception exception)
+                when (exception is HttpRequestException or TimeoutException or IOException or OperationCanceledException
+                )
+            {
+                bool isPortClosed =
+                    exception.GetBaseException() is SocketException { SocketErrorCode: SocketError.ConnectionRefused };
+                bool isTimeUp = TimeProvider.System.GetElapsedTime(startedAt) >= SilenceTimeout;
+                if (probes >= MinProbes && (isPortClosed || isTimeUp))
+                {
+                    return null;
+                }
+            }
+
+            await Task.Delay(RetryPause, TimeProvider.System);
         }
     }
 

@@ -12,10 +12,11 @@ namespace Diststore.Storage.Backups;
 /// <param name="Applied">The last log position that the backup includes.</param>
 /// <param name="Entries">The number of entries, not counting tombstones.</param>
 /// <param name="Bytes">Length of the file.</param>
-public sealed record BackupInfo(string ClusterId, LogPosition Applied, long Entries, long Bytes);
+/// <param name="MadeAt">The time of the backup's snapshot, by the clock of the node that wrote it.</param>
+public sealed record BackupInfo(string ClusterId, LogPosition Applied, long Entries, long Bytes, DateTimeOffset MadeAt);
 
-/// <summary>The header of a backup: the cluster's name, and the state of the store that was backed up.</summary>
-internal readonly record struct BackupHeader(string ClusterId, StoreState State);
+/// <summary>The header of a backup: the cluster's name, the state of the store, and the time.</summary>
+internal readonly record struct BackupHeader(string ClusterId, StoreState State, DateTimeOffset MadeAt);
 
 /// <summary>An entry that was read from a backup or from a damaged store.</summary>
 /// <param name="Entry">The entry.</param>
@@ -23,15 +24,16 @@ internal readonly record struct BackupHeader(string ClusterId, StoreState State)
 internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt);
 
 /// <summary>
-/// The backup format. All numbers are big-endian and have 4 bytes. The header is <c>DSBACKUP</c>, the format number,
-/// and three fields, each preceded by its length: the cluster's name, the store's summary row and the store's epoch
-/// history (see <see cref="MetaRows"/>). The entries follow in key order: length of key, length of row, key, row. A key
-/// length of zero marks the end of the entries. The file ends with the SHA-256 of everything before.
+/// The backup format. All numbers are big-endian and have 4 bytes. The header is <c>DSBACKUP</c>, the format number, the
+/// time in 8 bytes of Unix seconds, and three fields, each preceded by its length: the cluster's name, the store's
+/// summary row and the store's epoch history (see <see cref="MetaRows"/>). The entries follow in key order: length of
+/// key, length of row, key, row. A key length of zero marks the end of the entries. The file ends with the SHA-256 of
+/// everything before.
 /// </summary>
 internal static class BackupFile
 {
     /// <summary>Increase this if the format changes. Backups of other formats cannot be read.</summary>
-    public const int Format = 4;
+    public const int Format = 5;
 
     private const int MaxRowBytes = 1 << 30;
     private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read
@@ -44,12 +46,13 @@ internal static class BackupFile
 
     public static void WriteHeader(
         RowWriter to,
+        DateTimeOffset madeAt,
         string clusterId,
         ReadOnlySpan<byte> summaryRow,
         ReadOnlySpan<byte> epochsRow
     )
     {
-        to.Bytes(Magic).Int(Format).Text(clusterId);
+        to.Bytes(Magic).Int(Format).Long(madeAt.ToUnixTimeSeconds()).Text(clusterId);
         to.Int(summaryRow.Length).Bytes(summaryRow);
         to.Int(epochsRow.Length).Bytes(epochsRow);
     }
@@ -64,13 +67,13 @@ internal static class BackupFile
     public static BackupInfo Check(Stream file)
     {
         using var reader = new Reader(file);
-        (string clusterId, StoreState state) = reader.ReadHeader();
+        (string clusterId, StoreState state, DateTimeOffset madeAt) = reader.ReadHeader();
         while (reader.ReadEntry() is not null)
         {
             // Reading checks each entry, and finally the checksum.
         }
 
-        return new BackupInfo(clusterId, state.Applied, state.Entries, reader.Bytes);
+        return new BackupInfo(clusterId, state.Applied, state.Entries, reader.Bytes, madeAt);
     }
 
     /// <summary>
@@ -97,6 +100,7 @@ internal static class BackupFile
                 throw new InvalidDataException($"another release wrote it (format {format}, this one reads {Format})");
             }
 
+            long madeAt = BinaryPrimitives.ReadInt64BigEndian(ReadBytes(sizeof(long)));
             string clusterId = RowFormat.DecodeText(ReadBytes(ReadLength()));
             byte[] summary = ReadBytes(ReadLength());
             byte[] epochs = ReadBytes(ReadLength());
@@ -108,7 +112,7 @@ internal static class BackupFile
                     throw Damaged();
                 }
 
-                return new BackupHeader(clusterId, state);
+                return new BackupHeader(clusterId, state, DateTimeOffset.FromUnixTimeSeconds(madeAt));
             }
             catch (ArgumentException e)
             {

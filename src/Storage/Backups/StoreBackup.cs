@@ -10,7 +10,13 @@ using Diststore.Storage.Rows;
 namespace Diststore.Storage.Backups;
 
 /// <summary>Writes an open store to a <see cref="BackupFile"/>, and builds a new store from one. Thread-safe.</summary>
-internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, ReadThreads threads, string ownClusterId)
+internal sealed class StoreBackup(
+    RocksDatabase rocksDb,
+    EntryRows entryRows,
+    ReadThreads threads,
+    string ownClusterId,
+    TimeProvider time
+)
 {
     private const int BackupChunkBytes = 1 << 20; // held in memory at once
 
@@ -24,7 +30,8 @@ internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, Re
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
             var chunk = new RowWriter();
             var options = new RocksDbReadOptions(snapshot, fillCache: false);
-            StoreState state = await threads.RunAsync(() => WriteHeaderAndSeekFirstRow(snapshot, rows, chunk));
+            var madeAt = DateTimeOffset.FromUnixTimeSeconds(time.GetUtcNow().ToUnixTimeSeconds());
+            StoreState state = await threads.RunAsync(() => WriteHeaderAndSeekFirstRow(snapshot, madeAt, rows, chunk));
             long writtenBytes = 0;
             bool hasMore;
             do
@@ -38,7 +45,7 @@ internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, Re
             } while (hasMore);
             byte[] checksum = hash.GetHashAndReset();
             await destination.WriteAsync(checksum, cancellationToken);
-            return new BackupInfo(ownClusterId, state.Applied, state.Entries, writtenBytes + checksum.Length);
+            return new BackupInfo(ownClusterId, state.Applied, state.Entries, writtenBytes + checksum.Length, madeAt);
         }
         finally
         {
@@ -113,7 +120,7 @@ internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, Re
         using DataDirectory directory = DataDirectory.Acquire(options.Path);
         directory.Clear(); // the remains of an earlier attempt
         using var reader = new BackupFile.Reader(file);
-        (string clusterId, StoreState state) = reader.ReadHeader();
+        (string clusterId, StoreState state, DateTimeOffset madeAt) = reader.ReadHeader();
         using var builder = new StoreBuilder(options, directory);
         while (reader.ReadEntry() is { } dated)
         {
@@ -130,10 +137,15 @@ internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, Re
         var clusterIdentity = Guid.NewGuid();
         StoreState restored = state.Restored(timeline, skippedEpochs, clusterIdentity);
         state = builder.Finish(storeId, restored);
-        return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position);
+        return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position, madeAt);
     }
 
-    private StoreState WriteHeaderAndSeekFirstRow(Snapshot snapshot, RowIterator rows, RowWriter chunk)
+    private StoreState WriteHeaderAndSeekFirstRow(
+        Snapshot snapshot,
+        DateTimeOffset madeAt,
+        RowIterator rows,
+        RowWriter chunk
+    )
     {
         var options = new RocksDbReadOptions(snapshot);
         byte[]? summary = rocksDb.Get(ColumnFamily.Meta, MetaRows.Summary, options);
@@ -147,7 +159,7 @@ internal sealed class StoreBackup(RocksDatabase rocksDb, EntryRows entryRows, Re
 
         byte[]? epochs = rocksDb.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
         epochs ??= new RowWriter().Int(0).Written.ToArray(); // the row of an empty epoch history
-        BackupFile.WriteHeader(chunk, ownClusterId, summary, epochs);
+        BackupFile.WriteHeader(chunk, madeAt, ownClusterId, summary, epochs);
         rows.Seek([]);
         return state;
     }

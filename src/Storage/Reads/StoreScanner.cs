@@ -322,6 +322,32 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         }
     }
 
+    // Reads at most `limit` rows, and seeks at most twice in each group of lengths.
+    public List<string> ReadLongest(byte type, string prefix, int limit, Snapshot snapshot)
+    {
+        List<string> keys = [];
+        byte[] encodedPrefix = RowFormat.EncodeKey(prefix);
+        var start = new RowWriter();
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Lengths, snapshot);
+        rows.Seek([type]);
+        while (keys.Count < limit && rows.IsValid && rows.Key[0] == type)
+        {
+            ReadOnlySpan<byte> key = rows.Key[2..];
+            if (key.StartsWith(encodedPrefix))
+            {
+                keys.Add(RowFormat.DecodeText(key));
+                rows.Next();
+                continue;
+            }
+
+            bool isBeforePrefix = key.SequenceCompareTo(encodedPrefix) < 0;
+            int group = isBeforePrefix ? rows.Key[1] : rows.Key[1] + 1;
+            rows.Seek(RowFormat.LengthKey(start, new LengthClass(type, (byte)group), prefix).Written);
+        }
+
+        return keys;
+    }
+
     // Returns the oldest tombstones that were ordered before `orderedBefore` and whose sequence is below `keepFrom`. A
     // learner still needs the tombstones from `keepFrom` on. The search begins at the key `from` of the tombstone
     // index. If the step stops at one of its limits, `Next` is the `from` of the next step.

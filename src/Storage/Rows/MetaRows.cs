@@ -14,7 +14,7 @@ namespace Diststore.Storage.Rows;
 internal static class MetaRows
 {
     /// <summary>Increase this if the layout of any row changes. A store of another format does not open.</summary>
-    public const int Format = 8;
+    public const int Format = 9;
 
     // The keys of the rows. The strings are part of the format on disk and must not change, even where they differ from
     // the names of the properties. The row Identity has the format number, the cluster's name and the store's id.

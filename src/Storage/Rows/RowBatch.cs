@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
 
@@ -64,7 +65,9 @@ internal sealed class RowBatch : IDisposable
 
         // If the new value has a row of its own, that row overwrites the row of the old value. So the old row needs no
         // deletion.
-        bool wasLive = RemoveOldRowsAndCounts(entry.Key, existing, keepValueRow: hasSeparateValue);
+        RowMetadata? old = FindExisting(entry.Key, existing);
+        RemoveOldRowsAndCounts(entry.Key, old, keepValueRow: hasSeparateValue);
+        bool wasLive = old is { TombstoneTicks: null };
         if (!wasLive && !entry.IsTombstone)
         {
             _rocksDb.TombstoneRanges.OnCreating(entry.Key, _rocksDb.Sequence);
@@ -107,20 +110,25 @@ internal sealed class RowBatch : IDisposable
             _rocksDb.ExpiryWatermarks[(int)SystemKeys.TaskKindOf(entry.Key)].Lower(expiresAtTicks);
         }
 
+        LengthClass length = entry.IsTombstone ? default : LengthIndex.ClassOf(entry.Format.Type, entry.Format.Length);
+        MoveInLengthIndex(entry.Key, from: old?.Length ?? default, to: length);
         _changedMetadata[entry.Key] = new RowMetadata(
             entry.Version,
             entry.IsTombstone ? orderedAtTicks : null,
             expiry,
             liveBytes,
             hasSeparateValue,
-            hash
+            hash,
+            length
         );
     }
 
     /// <summary>Removes the key and all its rows.</summary>
     public void Remove(string key, ExistingRow existing = default)
     {
-        RemoveOldRowsAndCounts(key, existing, keepValueRow: false);
+        RowMetadata? old = FindExisting(key, existing);
+        RemoveOldRowsAndCounts(key, old, keepValueRow: false);
+        MoveInLengthIndex(key, from: old?.Length ?? default, to: default);
         Delete(ColumnFamily.Entries, _keyBuffer.Clear().Tail(key));
         _changedMetadata[key] = null;
     }
@@ -199,13 +207,31 @@ internal sealed class RowBatch : IDisposable
         }
     }
 
-    // Deletes the index rows and the separate value of the key's present entry, and subtracts that entry from the
-    // counts. The caller overwrites or deletes the entry row itself. Returns whether the key had a value.
-    private bool RemoveOldRowsAndCounts(string key, ExistingRow existing, bool keepValueRow)
+    private void MoveInLengthIndex(string key, LengthClass from, LengthClass to)
     {
-        if (FindExisting(key, existing) is not { } old)
+        if (from == to)
         {
-            return false;
+            return;
+        }
+
+        if (from != default)
+        {
+            Delete(ColumnFamily.Lengths, RowFormat.LengthKey(_keyBuffer, from, key));
+        }
+
+        if (to != default)
+        {
+            Put(ColumnFamily.Lengths, RowFormat.LengthKey(_keyBuffer, to, key), []);
+        }
+    }
+
+    // Deletes the separate value and the rows that belong to the version of the key's present entry, and subtracts that
+    // entry from the counts. The caller overwrites or deletes the entry row itself.
+    private void RemoveOldRowsAndCounts(string key, RowMetadata? present, bool keepValueRow)
+    {
+        if (present is not { } old)
+        {
+            return;
         }
 
         Delete(ColumnFamily.Changes, RowFormat.ChangeKey(_keyBuffer, old.Version.Sequence, key));
@@ -227,8 +253,6 @@ internal sealed class RowBatch : IDisposable
         {
             Delete(ColumnFamily.Expiries, RowFormat.ExpiryKey(_keyBuffer, expiry, key));
         }
-
-        return old.TombstoneTicks is null;
     }
 
     private RowMetadata? FindExisting(string key, ExistingRow existing)

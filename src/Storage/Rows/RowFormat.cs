@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
 
@@ -17,13 +18,15 @@ namespace Diststore.Storage.Rows;
 /// <param name="LiveBytes">The size of key and value in bytes; 0 for a tombstone.</param>
 /// <param name="HasSeparateValue">True if the value has a row of its own.</param>
 /// <param name="Hash">The <see cref="EntryHash"/> of the entry; 0 for a tombstone.</param>
+/// <param name="Length">The entry's place in the index of lengths.</param>
 internal readonly record struct RowMetadata(
     LogPosition Version,
     long? TombstoneTicks,
     long? ExpiryTicks,
     long LiveBytes,
     bool HasSeparateValue = false,
-    long Hash = 0
+    long Hash = 0,
+    LengthClass Length = default
 );
 
 /// <summary>A parsed entry row: the entry, or only its header if the value has a row of its own.</summary>
@@ -42,6 +45,7 @@ internal readonly record struct EntryOrHeader(Entry? Entry, EntryHeader? Header)
 /// <item>tombstones: the tombstone's mark, sequence, key → empty</item>
 /// <item>expiries, for entries that expire and are not tombstones: kind of task or 0, expiry time in ticks,
 /// key → empty</item>
+/// <item>lengths, for the entries of the <see cref="LengthIndex"/>: type, group, key → empty</item>
 /// <item>pending: last sequence of a batch → the log position before the batch, the time at which the primary ordered
 /// the batch, and the number of entries. Then each entry follows as key, length of the entry row, and entry row. These
 /// entry rows have the mark 0, because marks are computed when the batch is applied.</item>
@@ -77,6 +81,9 @@ internal static class RowFormat
 
     public static RowWriter ExpiryKey(RowWriter to, long ticks, string key) =>
         to.Clear().Byte((byte)SystemKeys.TaskKindOf(key)).Long(ticks).Tail(key);
+
+    public static RowWriter LengthKey(RowWriter to, LengthClass length, string key) =>
+        to.Clear().Byte(length.Type).Byte(length.Group).Tail(key);
 
     public static RowWriter PendingKey(RowWriter to, LogPosition last) => to.Clear().Long(last.Sequence);
 
@@ -195,7 +202,7 @@ internal static class RowFormat
             return new RowMetadata(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
         }
 
-        reader.TextBytes(); // skips the format
+        LengthClass length = LengthIndex.ClassOf(reader.TextBytes());
         bool separateValue = (flags & SeparateValueFlag) != 0;
         int valueLength = separateValue ? reader.Int() : reader.Rest.Length;
         return new RowMetadata(
@@ -204,7 +211,8 @@ internal static class RowFormat
             expiry,
             keyLength + valueLength,
             separateValue,
-            Hash: mark
+            Hash: mark,
+            length
         );
     }
 

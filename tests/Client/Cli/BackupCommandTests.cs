@@ -168,7 +168,11 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await File.WriteAllTextAsync(whole, FakeDaemon.Whole);
         CliRun run = await daemon.Around().RunAsync("backup", "--verify", whole);
         Assert.Equal(
-            (0, $"{whole} is a backup of the cluster main: 1,234 entries up to 3-51, 5.60 MB.\n", ""),
+            (
+                0,
+                $"{whole} is a backup of the cluster main, made 2030-01-02T03:04:05Z: 1,234 entries up to 3-51, 5.60 MB.\n",
+                ""
+            ),
             (run.Code, run.Output, run.Error)
         );
         Assert.Equal(

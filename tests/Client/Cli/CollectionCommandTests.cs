@@ -55,6 +55,10 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
     [InlineData("elements/jobs?limit=1001", 400, "limit")]
     [InlineData("elements/jobs?offset=first", 400, "offset")]
     [InlineData("databases", 200, "[6,0,0,1,0,")]
+    [InlineData("queues", 200, """{"queues":[{"key":"jobs","type":"list","length":2500,"groups":[]}]}""")]
+    [InlineData("queues?prefix=k", 200, """{"queues":[]}""")]
+    [InlineData("kv?match=*e?t", 200, """{"keys":[{"key":"text",""")]
+    [InlineData("kv?match=*&count=true", 400, "does not go with count")]
     public async Task A_request_gets_a_page_or_a_reason(string target, int status, string part)
     {
         using HttpResponseMessage response = await _http.GetAsync(new Uri(_node.Address, $"/v1/{target}"));
@@ -90,6 +94,11 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
     [InlineData("keys --db 0", "^hash\njobs\nset\nstream\ntext\nzset\n$")]
     [InlineData("keys --db 0 --count", "^6\n$")]
     [InlineData("keys --db 0 --count redis/3", "^0\n$")]
+    [InlineData("keys *s*t", "^set\nzset\n$")]
+    [InlineData("keys s* --count", "^2\n$")]
+    [InlineData("keys o*r --db 3", "^other\n$")]
+    [InlineData("keys r", "^$")]
+    [InlineData("keys redis/", "^redis/3/other\n$")]
     public async Task A_command_shows_collections_and_databases(string line, string pattern) =>
         Assert.Matches(pattern, (await RunAsync(line)).Output);
 
@@ -102,6 +111,38 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
         }
 
         Assert.Equal(["2", ":1", ":0"], await _redis.SendAsync("GET n", "PERSIST n", "EXISTS other"));
+    }
+
+    [Fact]
+    public async Task The_metrics_of_queues_have_the_lag_of_groups_and_escaped_names()
+    {
+        await _redis.AskAsync("XGROUP CREATE a\\b mail 0 MKSTREAM");
+        await _redis.SendAsync(Enumerable.Repeat("XADD a\\b * f v", 50));
+        await _redis.AskAsync("XREADGROUP GROUP mail ann COUNT 2 STREAMS a\\b >");
+
+        string text = await _http.GetStringAsync(new Uri(_node.Address, "/v1/queues/metrics?prefix=redis/3/"));
+
+        string[] expected =
+        [
+            """diststore_queue_length{key="redis/3/a\\b",type="stream"} 50""",
+            """diststore_stream_group_lag{key="redis/3/a\\b",group="mail"} 48""",
+            """diststore_stream_group_pending{key="redis/3/a\\b",group="mail"} 2""",
+        ];
+        Assert.Equal(expected, text.TrimEnd().Split('\n').Where(static line => line[0] != '#'));
+    }
+
+    [Fact]
+    public async Task A_prefix_reaches_another_database_only_if_it_is_named()
+    {
+        await _redis.SendAsync(Enumerable.Range(0, 600).Select(static i => $"SET r{i} 1"));
+        await _redis.SendAsync("SELECT 0", "MSET rabbit 1 rose 1");
+
+        Assert.Equal("2\n", (await RunAsync("keys r --count")).Output);
+        Assert.Equal(2, (await RunAsync("export --prefix r")).Output.Count('\n'));
+        Assert.Equal("2\n", (await RunAsync("delete --prefix r --yes")).Output);
+        Assert.Equal(2, (await RunAsync("delete --prefix redis/3/ --db 0 --yes")).Code);
+        Assert.Equal("600\n", (await RunAsync("delete --prefix r --db 3 --yes")).Output);
+        Assert.Equal("1\n", (await RunAsync("delete --prefix redis/ --yes")).Output);
     }
 
     private Task<CliRun> RunAsync(string line) =>

@@ -6,7 +6,8 @@ namespace Diststore.Client.Tests.Cli;
 internal sealed class FakeDaemon : IDisposable
 {
     public const string Whole = "whole";
-    public const string Content = """{"cluster":"main","entries":1234,"bytes":5600000,"sequence":51,"epoch":3}""";
+    public const string Content =
+        """{"cluster":"main","entries":1234,"bytes":5600000,"sequence":51,"epoch":3,"madeAt":"2030-01-02T03:04:05+00:00"}""";
 
     private const string Script = """
         #!/bin/sh
@@ -16,6 +17,11 @@ internal sealed class FakeDaemon : IDisposable
             if [ -e "$here/refuses" ]; then
                 echo "There would be 2 voters: a:1, b:1. There must be 1, 3 or 5." >&2
                 exit 1
+            fi
+
+            if [ -e "$here/lost" ]; then
+                echo '{"voters":[{"address":"a:1","role":"voter","answers":false}]}'
+                exit 0
             fi
 
             echo '{"voters":[{"address":"a:1","role":"voter","answers":true},{"address":"b:1","role":"none","answers":false}]}'
@@ -28,7 +34,7 @@ internal sealed class FakeDaemon : IDisposable
                 exit 1
             fi
 
-            echo '{"cluster":"main","entries":1234,"bytes":5600000,"sequence":51,"epoch":3}'
+            echo '{"cluster":"main","entries":1234,"bytes":5600000,"sequence":51,"epoch":3,"madeAt":"2030-01-02T03:04:05+00:00"}'
             exit 0
         fi
 
@@ -59,6 +65,9 @@ internal sealed class FakeDaemon : IDisposable
 
     /// <summary>Lets the next requests fail.</summary>
     public void Refuse() => File.WriteAllText(Path.Combine(Folder, "refuses"), "");
+
+    /// <summary>Lets the next requests show a voter that does not answer.</summary>
+    public void LoseVoter() => File.WriteAllText(Path.Combine(Folder, "lost"), "");
 
     public Surroundings Around(string? typed = null) =>
         new() { Typed = typed, Environment = { ["DISTSTORED"] = Program } };

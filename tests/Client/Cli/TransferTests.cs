@@ -106,7 +106,7 @@ public sealed class TransferTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_export_names_the_collections_that_it_skips_and_has_all_other_keys()
+    public async Task An_export_counts_the_collections_that_it_skips_and_has_all_other_keys()
     {
         _from.Store.Change(new Entry("inline", [0], new ValueFormat(1, null, Length: 1), new LogPosition(1, 1)));
         _from.Store.Change(new Entry("paged", [], new ValueFormat(2, null, "1.2.1", 9000), new LogPosition(1, 2)));
@@ -116,7 +116,7 @@ public sealed class TransferTests : IAsyncLifetime
         CliRun toOutput = await CliRun.OfAsync(_from, "export");
 
         Assert.Equal((5, 5), (toFile.Code, toOutput.Code));
-        Assert.All([toFile, toOutput], static run => Assert.Matches("'inline'.*\n.*'paged'", run.Error));
+        Assert.All([toFile, toOutput], static run => Assert.Matches("skipped 2 Redis collections, such as 'inline'", run.Error));
         Assert.Equal(toOutput.Output, await File.ReadAllTextAsync(Export));
         Assert.Equal(0, (await CliRun.OfAsync(_to, "import", Export)).Code);
         Assert.Equal(["plain"], _to.Store.Replicated.Keys);

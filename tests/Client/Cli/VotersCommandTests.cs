@@ -16,6 +16,9 @@ public sealed class VotersCommandTests
         );
         Assert.Equal(["--voters show", "--voters replace a:1 c:1"], daemon.Asked);
 
+        daemon.LoseVoter();
+        Assert.Equal(1, (await daemon.Around().RunAsync("voters")).Code);
+
         daemon.Refuse();
         CliRun refused = await daemon.Around().RunAsync("voters", "remove", "c:1");
         Assert.Equal(

@@ -1,9 +1,11 @@
+using System.Globalization;
+using System.Net;
 using System.Text.Json;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Harness;
 
-/// <summary>A Prometheus server on port 9090 of a machine of its own.</summary>
+/// <summary>A Prometheus server.</summary>
 internal sealed class PrometheusServer : IDisposable
 {
     private readonly ChildProcess _process;
@@ -16,21 +18,21 @@ internal sealed class PrometheusServer : IDisposable
         Programs.Find("prometheus") is null ? "prometheus is not installed (Debian: apt-get install prometheus)" : null;
 
     /// <summary>Starts a server and waits until it is ready.</summary>
-    /// <param name="machine">The machine that it runs on.</param>
+    /// <param name="machine">The machine that it runs on; null for this one.</param>
     /// <param name="directory">The directory with its configuration, <c>prometheus.yaml</c>.</param>
-    public static async Task<PrometheusServer> StartAsync(NetworkNamespace machine, string directory)
+    public static async Task<PrometheusServer> StartAsync(NetworkNamespace? machine, string directory)
     {
-        ChildProcess process = ChildProcess.Start(
-            directory,
+        IPAddress address = machine?.Address ?? IPAddress.Loopback;
+        int port = Ports.Free(1, [IPAddress.Loopback])[0];
+        string[] command =
+        [
             "prometheus",
-            machine.Wrap([
-                "prometheus",
-                "--config.file=prometheus.yaml",
-                "--storage.tsdb.path=data",
-                $"--web.listen-address={machine.Address}:9090",
-            ])
-        );
-        var server = new PrometheusServer(process, new HttpApi(machine.Address, 9090, machine));
+            "--config.file=prometheus.yaml",
+            "--storage.tsdb.path=data",
+            $"--web.listen-address={address}:{port}",
+        ];
+        ChildProcess process = ChildProcess.Start(directory, "prometheus", machine?.Wrap(command) ?? command);
+        var server = new PrometheusServer(process, new HttpApi(address, port, machine));
         try
         {
             await Eventually.TrueAsync(
@@ -88,6 +90,21 @@ internal sealed class PrometheusServer : IDisposable
             .Sum(static series =>
                 series.GetProperty("values").EnumerateArray().Count(static value => value[1].GetString() != "NaN")
             );
+    }
+
+    /// <summary>Returns the present values of a query. NaN is no value.</summary>
+    public async Task<double[]> ValuesAsync(string query)
+    {
+        JsonElement data = await GetAsync($"/api/v1/query?query={Uri.EscapeDataString(query)}");
+        IEnumerable<string> texts = data.GetProperty("result")
+            .EnumerateArray()
+            .Select(static series => series.GetProperty("value")[1].GetString()!);
+        return
+        [
+            .. texts
+                .Where(static text => text != "NaN")
+                .Select(static text => double.Parse(text, CultureInfo.InvariantCulture)),
+        ];
     }
 
     /// <inheritdoc/>

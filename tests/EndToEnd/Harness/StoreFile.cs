@@ -31,6 +31,7 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
         "expiries",
         "pending",
         "local",
+        "lengths",
     ];
 
     /// <summary>A log that is not the newest one.</summary>

@@ -25,6 +25,11 @@ public sealed class DownNodeTests
         await SaysAsync("all 4 nodes answer");
         last.Kill();
         await SaysAsync($"WARNING: {last.Name}: this node is down since");
+        (_, string nodes) = await ChildProcess.RunAsync(
+            Path.GetTempPath(),
+            [.. Programs.Cli, "cluster", "--url", primary.Http.Url]
+        );
+        Assert.Contains($"{last.Name}\tnone\tdown", nodes, StringComparison.Ordinal);
 
         (int code, string output) = await primary.RunAsync(Eventually.Timeout, "--forget", last.Name);
         Assert.True(code == 0, output);

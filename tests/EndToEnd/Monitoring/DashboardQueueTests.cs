@@ -38,9 +38,7 @@ public sealed class DashboardQueueTests(DashboardTests.Machine machine) : IClass
         await Eventually.TrueAsync(async () => await wire.AskAsync("EXISTS bull:mail:2400") == ":1");
 
         IPage page = await machine.OpenAsync("", node);
-        ILocator longest = page.GetByRole(AriaRole.Region, new() { Name = "Busy queues" })
-            .GetByRole(AriaRole.Link)
-            .First;
+        ILocator longest = page.GetByRole(AriaRole.Region, new() { Name = "Queues" }).GetByRole(AriaRole.Link).First;
         Assert.Equal("bull:mail:wait", await longest.InnerTextAsync());
         await page.GetByText("blocked Redis clients").WaitForAsync();
 

@@ -132,6 +132,12 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
 
         await page.GetByText(new Regex("Waiting for the cluster|The state of the cluster is unknown")).WaitForAsync();
         Assert.Equal(0, await refusal.CountAsync());
+
+        // A reload keeps the token.
+        await page.RunAndWaitForRequestAsync(
+            () => page.ReloadAsync(),
+            static request => request.Headers.GetValueOrDefault("authorization") == "Bearer valid"
+        );
         await page.CloseAsync();
     }
 

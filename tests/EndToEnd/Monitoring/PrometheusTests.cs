@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text.Json;
 using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
@@ -37,7 +36,6 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
 
     // These need minutes of Redis traffic; alerts.test.yaml has cases.
     private static readonly string[] RedisAlerts = ["DiststoreRedisErrors", "DiststoreRedisSlow", "DiststoreQueueLong"];
-    private static readonly string Files = Path.Combine(Programs.Root(), "observability");
 
     private readonly TempDirectory _directory = new();
     private readonly TrialAuthority _authority = TrialAuthority.Create(
@@ -65,7 +63,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     public async Task The_rules_pass_the_checks_of_promtool(string command, string file)
     {
         Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
-        string path = Path.Combine(Files, "prometheus", file);
+        string path = Path.Combine(MonitoringFiles.Folder, "prometheus", file);
         using ChildProcess process = ChildProcess.Start(
             _directory.Path,
             "promtool",
@@ -103,15 +101,15 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
             }
         );
         using GatewayProcess gateway = await cluster.StartGatewayAsync(monitor, "Redis:Port=6379");
-        CopyConfiguration(cluster);
-        File.Copy(Path.Combine(Files, "prometheus", "alerts.yaml"), RulesFile);
+        MonitoringFiles.CopyTo(_directory.Path, cluster);
         DateTimeOffset start = DateTimeOffset.UtcNow;
         using PrometheusServer prometheus = await PrometheusServer.StartAsync(monitor, _directory.Path);
         HttpApi[] servers = [gateway.Http, .. cluster.Nodes.Select(static node => node.Http)];
         await UseAsync(servers, cluster);
         await RestartAsync(cluster, prometheus, start);
         await UseAsync(servers, cluster);
-        await ShortenWaitingTimesAsync(prometheus);
+        MonitoringFiles.ShortenWaitingTimes(_directory.Path);
+        await prometheus.ReloadAsync();
 
         await ExpectAsync("no backup", BackupTooOld);
         Assert.Equal(200, (await gateway.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Status);
@@ -173,20 +171,12 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
                 .Order(),
             _fired.Order()
         );
-        using ChildProcess exporter = StartAt(monitor, "prometheus-redis-exporter", "--check-keys=queue:*");
-        using ChildProcess producer = StartAt(
-            monitor,
-            "redis-cli",
-            "-r",
-            "-1",
-            "-i",
-            "0.1",
-            "RPUSH",
-            "queue:mail",
-            "job"
-        );
+        const string AddJob = "redis.call('RPUSH', 'mail', 'job') redis.call('XADD', 'events', '*', 'a', 'b')";
+        string[] createGroup = ["redis-cli", "XGROUP", "CREATE", "events", "g", "0", "MKSTREAM"];
+        await ChildProcess.RunAsync(_directory.Path, monitor.Wrap(createGroup));
+        using ChildProcess producer = StartAt(monitor, "redis-cli", "-r", "-1", "-i", "0.05", "EVAL", AddJob, "0");
         await CheckDashboardAsync(prometheus, start, () =>
-            ChildProcess.RunAsync(_directory.Path, monitor.Wrap(["redis-cli", "GET", "queue:mail"]))
+            ChildProcess.RunAsync(_directory.Path, monitor.Wrap(["redis-cli", "GET", "mail"]))
         );
 
         // Waits until these alerts fire, or until none does.
@@ -256,36 +246,6 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         output.WriteLine($"{_clock.Elapsed.TotalSeconds:0.0} s: the restart of a master raised no alert");
     }
 
-    private async Task ShortenWaitingTimesAsync(PrometheusServer prometheus)
-    {
-        await File.WriteAllTextAsync(
-            RulesFile,
-            WaitingTime().Replace(await File.ReadAllTextAsync(RulesFile), "for: 1s")
-        );
-        await prometheus.ReloadAsync();
-    }
-
-    private void CopyConfiguration(ProcessCluster cluster)
-    {
-        string text = File.ReadAllText(Path.Combine(Files, "prometheus", "prometheus.yaml"));
-        foreach (
-            (string from, string to) in new[]
-            {
-                ("10.0.0.11:8181", $"{cluster[1].Http.Url}"),
-                ("10.0.0.12:8181", $"{cluster[2].Http.Url}"),
-                ("10.0.0.13:8181", $"{cluster[3].Http.Url}"),
-                ("10.0.0.20:8080", $"127.0.0.1:{cluster.GatewayPort}"),
-                ("_interval: 15s", "_interval: 1s"),
-            }
-        )
-        {
-            Assert.Contains(from, text, StringComparison.Ordinal);
-            text = text.Replace(from, to.Replace("http://", "", StringComparison.Ordinal), StringComparison.Ordinal);
-        }
-
-        File.WriteAllText(Path.Combine(_directory.Path, "prometheus.yaml"), text);
-    }
-
     private void IssueCertificate(int days)
     {
         IssuedCertificate issued = _authority.Issue(
@@ -310,10 +270,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         Func<Task> causeError
     )
     {
-        using JsonDocument dashboard = JsonDocument.Parse(
-            await File.ReadAllTextAsync(Path.Combine(Files, "grafana", "diststore.json"))
-        );
-        List<string> silent = [.. QueriesIn(dashboard.RootElement).Select(WithVariables)];
+        List<string> silent = [.. MonitoringFiles.AllQueries()];
         Assert.NotEmpty(silent);
         await Eventually.TrueAsync(
             async () =>
@@ -333,34 +290,6 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         );
     }
 
-    // Queries of panels and variables have an id.
-    private static IEnumerable<string> QueriesIn(JsonElement element) =>
-        element.ValueKind switch
-        {
-            JsonValueKind.Array => element.EnumerateArray().SelectMany(QueriesIn),
-            JsonValueKind.Object when element.TryGetProperty("refId", out _) =>
-            [
-                (
-                    element.TryGetProperty("expr", out JsonElement query) ? query : element.GetProperty("query")
-                ).GetString()!,
-            ],
-            JsonValueKind.Object => element.EnumerateObject().SelectMany(static property => QueriesIn(property.Value)),
-            _ => [],
-        };
-
-    private static string WithVariables(string query) =>
-        LabelValues()
-            .Replace(query, "group by ($2) ($1)")
-            .Replace("$__rate_interval", "10s", StringComparison.Ordinal)
-            .Replace("$cluster", ".*", StringComparison.Ordinal)
-            .Replace("$node", ".*", StringComparison.Ordinal);
-
-    [GeneratedRegex(@"^label_values\((.+), (\w+)\)$")]
-    private static partial Regex LabelValues();
-
     [GeneratedRegex(@"- alert: (\w+)")]
     private static partial Regex AlertName();
-
-    [GeneratedRegex(@"for: \w+")]
-    private static partial Regex WaitingTime();
 }

@@ -247,6 +247,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         public HeaderPage ScanHeaders(HeaderScan scan) =>
             content.ScanHeaders(scan with { MaxBytes = Math.Min(scan.MaxBytes, 4 * PageBytes) });
 
+        public List<string> ReadLongest(byte type, string prefix, int limit) =>
+            content.ReadLongest(type, prefix, limit);
+
         public void Dispose() => content.Dispose();
     }
 }

@@ -228,6 +228,47 @@ public abstract partial class StoreContract
     private static long LiveBytes(Entry entry) =>
         entry.IsTombstone ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value!.Length;
 
+    [Fact]
+    public async Task The_longest_queues_are_found_by_their_type_and_prefix()
+    {
+        const byte List = 2;
+        await ApplyAsync(
+            Collection("a/long", List, 5000),
+            Collection("a/short", List, LengthIndex.MinLength - 1),
+            Collection("b/gone", List, 90_000),
+            Collection("b/grows", List, 40),
+            Collection("b/shrinks", List, 70_000),
+            Collection("c/text", List, 800),
+            Collection("hash", type: 1, 90_000),
+            Collection("stream", type: 5, 90_000)
+        );
+        await ApplyAsync(
+            Collection("b/grows", List, 100),
+            Collection("b/grows", List, 9000),
+            Collection("b/shrinks", List, 50),
+            Local("b/gone", "") with
+            {
+                Value = null,
+            },
+            Local("c/text", "text")
+        );
+        Store = await ReopenTrackedAsync(Store);
+        await ApplyAsync(Collection("a/long", List, 600));
+
+        using IKeyReader reader = Store.OpenSnapshot();
+        Assert.Equal(["b/grows", "a/long", "b/shrinks"], reader.ReadLongest(List, "", limit: 9));
+        Assert.Equal(["b/grows"], reader.ReadLongest(List, "", limit: 1));
+        Assert.Equal(["b/grows", "b/shrinks"], reader.ReadLongest(List, "b/", limit: 9));
+        Assert.Equal(["a/long"], reader.ReadLongest(List, "a/", limit: 9));
+        Assert.Empty(reader.ReadLongest(type: 1, "", limit: 9));
+
+        static Entry Collection(string key, byte type, long length) =>
+            Local(key, "") with
+            {
+                Format = new ValueFormat(type, ContentType: null, Length: length),
+            };
+    }
+
     private static Entry Mortal(string key, int seconds) =>
         Local(key, $"{seconds}") with
         {

@@ -39,13 +39,14 @@ groups:
           description: "Runbook: docs/runbooks/alerts.md#diststoreredisslow"
 
       - alert: DiststoreQueueLong
-        # An example. It needs redis_exporter with --check-keys, and a limit that suits your queues.
-        expr: redis_key_size{job="diststore-queues"} > 10000
+        # Choose a limit that suits your queues. Sorted sets are left out, because they also hold finished jobs and rankings.
+        expr: |
+          max by (cluster, key) (diststore_queue_length{type="list"} or diststore_stream_group_lag) > 10000
         for: 30m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.key }} has {{ $value }} elements"
+          summary: "{{ $value }} elements wait in {{ $labels.key }}"
           description: "Runbook: docs/runbooks/alerts.md#diststorequeuelong"
 
       - alert: DiststoreNodeDown

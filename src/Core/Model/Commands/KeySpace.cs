@@ -221,6 +221,13 @@ public sealed class KeySpace
         bool IsAfterStart(string key) => key != after && SystemKeys.IsSystem(key) == SystemKeys.IsSystem(prefix);
     }
 
+    /// <summary>Returns the keys of <see cref="IKeyReader.ReadLongest"/>, without the changes of the batch.</summary>
+    public List<string> FindLongest(byte type, string prefix, int limit)
+    {
+        CountWork(CheapWork + 1); // the index can wait for the disk
+        return Clock.WaitForDisk(() => Store!.ReadLongest(type, prefix, limit), isCounted: true);
+    }
+
     /// <summary>Returns the number of keys in a database, including the changes of the batch.</summary>
     public long CountKeys(int database)
     {

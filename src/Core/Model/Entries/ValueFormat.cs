@@ -42,8 +42,11 @@ public readonly record struct ValueFormat(
         }
 
         string? tree = bytes.Length == TreeOffset ? null : Encoding.UTF8.GetString(bytes[TreeOffset..]);
-        return new ValueFormat(bytes[0], ContentType: null, tree, BinaryPrimitives.ReadInt64BigEndian(bytes[1..]));
+        return new ValueFormat(bytes[0], ContentType: null, tree, DecodeLength(bytes));
     }
+
+    /// <summary>Reads only the length from the result of <see cref="Encode"/>, whose type must not be 0.</summary>
+    internal static long DecodeLength(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64BigEndian(bytes[1..]);
 
     /// <summary>
     /// Returns the bytes that are stored, sent and hashed: the type, and then either the media type, or the length and

@@ -25,6 +25,13 @@ public static class DatabasePrefixes
     /// <summary>Returns the prefix that all keys of a database have.</summary>
     public static string PrefixOf(int database) => database == 0 ? "" : Prefixes[database];
 
+    /// <summary>
+    /// Returns whether a delete by this prefix spares the keys below <see cref="Reserved"/>. It does if the prefix is
+    /// only a part of that text, such as <c>r</c>, because its user does not think of the other databases.
+    /// </summary>
+    public static bool AreSparedBy(string prefix) =>
+        prefix.Length > 0 && prefix.Length < Reserved.Length && Reserved.StartsWith(prefix, StringComparison.Ordinal);
+
     /// <summary>Returns the database of a key, or -1 if it is in none.</summary>
     public static int Of(string key)
     {

@@ -16,4 +16,10 @@ public interface IKeyReader : IDisposable
 
     /// <summary>Scans like <see cref="IStore.ScanHeadersAsync"/>.</summary>
     HeaderPage ScanHeaders(HeaderScan scan);
+
+    /// <summary>
+    /// Returns the first keys of the <see cref="LengthIndex"/> with a type and a prefix. A key that is left out is less
+    /// than twice as long as each returned one.
+    /// </summary>
+    List<string> ReadLongest(byte type, string prefix, int limit);
 }

@@ -1,9 +1,10 @@
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Model.Writes;
 
 /// <summary>Selects the keys to delete.</summary>
-/// <param name="Prefix">The prefix of the keys; empty for all.</param>
+/// <param name="Prefix">The prefix of the keys; empty for all. See <see cref="DatabasePrefixes.AreSparedBy"/>.</param>
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.prefixdelete")]
 public sealed record PrefixDelete([property: Id(0)] string Prefix, [property: Id(1)] int Limit)
@@ -46,6 +47,11 @@ public sealed record DeletedKeys(
     public bool Contains(string key)
     {
         if (!key.StartsWith(Prefix, StringComparison.Ordinal))
+        {
+            return false;
+        }
+
+        if (DatabasePrefixes.AreSparedBy(Prefix) && key.StartsWith(DatabasePrefixes.Reserved, StringComparison.Ordinal))
         {
             return false;
         }

@@ -20,6 +20,8 @@ internal sealed class StatusReporter(
     RoleChanges roleChanges
 )
 {
+    private const double QuotaShareForWarning = 0.8; // as in the alert DiststoreQuotaNearlyUsed
+
     private readonly AsyncCondition _viewEntered = new();
 
     /// <summary>True if the node has started its loops.</summary>
@@ -232,6 +234,16 @@ internal sealed class StatusReporter(
             warnings.Add(
                 "this node is a master despite Masters:Eligible=false, because it had the newest data; "
                     + $"run 'diststore step-down {Name}' until it has no role"
+            );
+        }
+
+        // With evictable databases, a nearly full quota is the normal state.
+        long quota = context.Settings.DataMaxBytes;
+        bool isNearlyFull = quota > 0 && context.State.LiveBytes > QuotaShareForWarning * quota;
+        if (isNearlyFull && roleManager.Role == NodeRole.Primary && !context.Settings.EvictableDatabases.Any())
+        {
+            warnings.Add(
+                $"{100 * context.State.LiveBytes / quota} % of Data:MaxBytes are in use; delete keys, or raise it"
             );
         }
 

@@ -72,11 +72,7 @@ internal sealed class ReadDispatcher(
     }
 
     /// <summary>Reads keys from one state of the primary, which may be this node.</summary>
-    public Task<Reply<Entry?[]>> ReadSnapshotAsync(string[] keys)
-    {
-        context.Instruments.ReadMissed(keys.Length);
-        return snapshots.ReadAsync(keys);
-    }
+    public Task<Reply<Entry?[]>> ReadSnapshotAsync(string[] keys) => snapshots.ReadAsync(keys);
 
     /// <inheritdoc cref="Node.ReadFirstAsync"/>
     public async ValueTask<ReadResult[]> ReadFirstForGatewayAsync(MultiGetRequest query)
@@ -169,8 +165,6 @@ internal sealed class ReadDispatcher(
 
         if (query.Options.OnlyIfCached)
         {
-            context.Instruments.ReadMissed();
-
             // With OnlyIfCached a miss is a failure, and a failure ends the results.
             return results[..(firstMiss + 1)];
         }

@@ -54,7 +54,6 @@ internal sealed class ReadPath(
     /// </summary>
     public async Task<ReadResult> GetAsync(string key, ReadOptions options, ForwardReason reason)
     {
-        context.Instruments.ReadMissed();
         if (options.OnlyIfCached)
         {
             return await AnswerOnlyIfCachedAsync(key, options, reason);
@@ -235,7 +234,6 @@ internal sealed class ReadPath(
             locator.OnPrimaryFailed(view, repliedView: fetched.Count > 0 ? fetched[0].Reply.View : null);
         }
 
-        context.Instruments.ReadMissed(replies.Length);
         return
         [
             .. replies.Select(reply =>

@@ -42,10 +42,7 @@ public sealed partial class ConnectionGuard(
     private const int MaxLinesPerAddress = 5; // otherwise a peer could fill the log by varying a problem's text
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
-    private readonly Counter<long>? _refusedCounter = meter?.CreateCounter<long>(
-        "diststore.connections.refused",
-        description: "Connections without a valid handshake."
-    );
+    private readonly Counter<long>? _refusedCounter = CreateCounter(meter);
     private readonly Lock _lock = new();
     private readonly List<OpeningConnection> _pending = []; // clients in a handshake, oldest first; guarded by _lock
 
@@ -233,6 +230,21 @@ public sealed partial class ConnectionGuard(
 
     private static IPAddress AddressOf(ConnectionContext connection) =>
         (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+
+    // The counter begins at zero. Otherwise a rate would miss the first refusal.
+    private static Counter<long>? CreateCounter(Meter? meter)
+    {
+        Counter<long>? counter = meter?.CreateCounter<long>(
+            "diststore.connections.refused",
+            description: "Connections without a valid handshake."
+        );
+        foreach (ClusterPort port in Enum.GetValues<ClusterPort>())
+        {
+            counter?.Add(0, new KeyValuePair<string, object?>("port", port.ToString()));
+        }
+
+        return counter;
+    }
 
     [LoggerMessage(1100, LogLevel.Warning, "Refused a connection from {Address} to the {Port} port: it {Reason}")]
     private partial void LogRefused(IPAddress address, ClusterPort port, string reason);

@@ -5,7 +5,9 @@ import { setClock } from './format.js';
 const timeoutMs = 5_000;
 const repeatMs = 15_000; // how long a write is repeated while a failover may be under way
 
-let token = null; // only in memory, so closing the tab removes it
+// The tab's session storage keeps the token through a reload. Closing the tab removes it.
+const tokenItem = 'diststore-token';
+let token = sessionStorage.getItem(tokenItem);
 
 /** A failed request: the node refused it, or did not answer. */
 export class ApiError extends Error {
@@ -26,6 +28,11 @@ export const isTokenRefused = error => error?.status === 401 && token !== null &
 
 export function setToken(text) {
   token = text || null;
+  if (token) {
+    sessionStorage.setItem(tokenItem, token);
+  } else {
+    sessionStorage.removeItem(tokenItem);
+  }
 }
 
 /**

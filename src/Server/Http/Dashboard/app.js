@@ -88,7 +88,7 @@ function TokenForm({ access, error, onDone }) {
       <p class="hint">${
         access?.name
           ? `You use the token ${access.name} with the role ${access.role}.`
-          : 'The dashboard keeps it only in this tab, until you close or reload it.'
+          : 'The dashboard keeps it only in this tab, until you close it.'
       }</p>
       ${error && html`<p class="failure" role="alert">This token is not valid.</p>`}
       <form onSubmit=${onSubmit}>

@@ -2,48 +2,19 @@
 
 import { html } from './vendor.js';
 import { useFeed } from './feeds.js';
-import { collectionOf, count, rate, typeAndLength } from './format.js';
+import { count, rate, typeAndLength } from './format.js';
 import { databaseOf, link, nameInDatabase } from './names.js';
 
 const maxColumns = 16; // with more nodes, a bar replaces the cells
 
-const useHotKeys = () => useFeed('/v1/hot?limit=100', 5_000);
-
-const queueTypes = ['list', 'zset', 'stream']; // in the order in which they are shown
+export const useHotKeys = () => useFeed('/v1/hot?limit=100', 5_000);
 
 /** A link to a key, with its database. */
 export const KeyLink = ({ name }) => html`
   <a href=${link({ key: name })} title=${name}>${nameInDatabase(name)}</a>
   ${databaseOf(name) > 0 && html` <small class="soft">db ${databaseOf(name)}</small>`}`;
 
-/** The hot keys that can be queues: the lists first, and of each type the longest first. */
-export function BusyQueues({ limit }) {
-  const { value: hot } = useHotKeys();
-  const queues = (hot?.keys ?? [])
-    .map(key => ({ ...key, ...collectionOf(key.contentType) }))
-    .filter(({ type }) => queueTypes.includes(type))
-    .sort((one, other) => queueTypes.indexOf(one.type) - queueTypes.indexOf(other.type) || other.length - one.length);
-  if (queues.length === 0) return null;
-  return html`
-    <section class="card" aria-label="Busy queues">
-      <h2>Busy queues</h2>
-      <p class="hint">The lists, sorted sets and streams among the hot keys.</p>
-      <table class="queues">
-        <thead><tr><th>Key</th><th>Type</th><th>Length</th><th>Requests/s</th></tr></thead>
-        <tbody>
-          ${queues.slice(0, limit).map(
-            ({ key, type, length, requestsPerSecond }) => html`
-            <tr key=${key}>
-              <td class="key"><${KeyLink} name=${key} /></td>
-              <td>${type}</td><td>${count(length)}</td><td>${rate(requestsPerSecond)}</td>
-            </tr>`,
-          )}
-        </tbody>
-      </table>
-    </section>`;
-}
-
-/** The hottest keys with one cell for each node. Scripts name many keys that do not exist. */
+/** The hottest keys with one cell for each node. An empty queue has no key, and scripts name many such keys. */
 export function HotKeys({ cluster, limit, showsMissing }) {
   const { value: hot, error } = useHotKeys();
   if (!hot) return html`<p class="soft">${error ? error.message : 'Reading …'}</p>`;
@@ -64,7 +35,7 @@ export function HotKeys({ cluster, limit, showsMissing }) {
           ({ key, requestsPerSecond, nodes: holders, ...header }) => html`
           <tr key=${key}>
             <td class="key"><${KeyLink} name=${key} /></td>
-            <td class="soft type">${header.contentType ? typeAndLength(header) : 'missing'}</td>
+            <td class="soft type">${header.contentType ? typeAndLength(header) : 'empty or not set'}</td>
             <td class="rate">
               <meter min="0" max=${highest} value=${requestsPerSecond} aria-hidden="true"></meter>
               ${rate(requestsPerSecond)}/s

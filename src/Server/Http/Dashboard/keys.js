@@ -1,4 +1,4 @@
-// The keys as folders, split at slashes and colons.
+// The keys as folders, split at slashes and colons, or the keys that match a pattern.
 
 import { html, useEffect, useRef, useState } from './vendor.js';
 import { useFeed, useThrottled } from './feeds.js';
@@ -10,25 +10,27 @@ import { databaseOf, folderBelow, folderOf, link, nameInDatabase, prefixOf } fro
 import { NewKey, Value } from './value.js';
 
 const pageRows = 100;
+const maxSearchRequests = 200; // of 1,000 keys each
 const lastInFolder = '\u{10FFFF}'; // sorts after the keys of a folder, so the next page begins behind it
 
 export function KeysPage({ parameters, canWrite }) {
   const key = parameters.get('key');
-  const prefix = parameters.get('prefix') ?? folderOf(key ?? '');
+  const search = parameters.get('prefix') ?? folderOf(key ?? '');
+  const prefix = isPattern(search) ? search.split(/[*?[\\]/)[0] : search; // all listed keys begin with it
   const database = databaseOf(prefix);
   const [isLive, setLive] = useState(false);
-  const [list, refresh, more] = useList(prefix);
+  const [list, refresh, more] = useList(search);
   const refreshSoon = useThrottled(refresh);
   const rows = list.rows?.filter(row => databaseOf(row.key) === database);
-  const isEmpty = rows?.length === 0 && !list.error;
+  const isEmpty = rows?.length === 0 && !list.error && !list.next;
   const isOpen = key !== null || parameters.has('new');
 
   const onCreated = created => {
     refresh();
-    location.hash = link({ key: created, prefix });
+    location.hash = link({ key: created, prefix: search });
   };
   const onClosed = () => {
-    location.hash = link({ prefix });
+    location.hash = link({ prefix: search });
   };
   const details = () => {
     if (parameters.has('new')) return html`<${NewKey} prefix=${prefix} onSaved=${onCreated} />`;
@@ -40,7 +42,8 @@ export function KeysPage({ parameters, canWrite }) {
     <${Path} prefix=${prefix} />
     <div class="tools">
       <${Databases} chosen=${database} />
-      <label class="search">Prefix <input type="search" value=${nameInDatabase(prefix)} placeholder="all keys"
+      <label class="search">Search <input type="search" value=${nameInDatabase(search)}
+        placeholder="a prefix, or a pattern with *"
         spellcheck=${false} autocapitalize="off"
         onInput=${event => location.replace(link({ prefix: prefixOf(database) + event.target.value }))} /></label>
       <label class="switch"><input type="checkbox" checked=${isLive}
@@ -50,11 +53,11 @@ export function KeysPage({ parameters, canWrite }) {
     <div class="row browser ${isOpen ? 'open' : ''}">
       <section class="card" aria-label="Keys">
         <${Failure} error=${list.error} />
-        ${isEmpty && html`<p class="soft">${emptyText(nameInDatabase(prefix))}</p>`}
+        ${isEmpty && html`<p class="soft">${emptyText(nameInDatabase(search))}</p>`}
         <ul class="keys">
-          ${rows?.map(row => listItem(row, prefix, key))}
+          ${rows?.map(row => listItem(row, search, key))}
         </ul>
-        ${list.next && html`<button onClick=${more}>Show more</button>`}
+        ${list.next && html`<button onClick=${more}>${isPattern(search) ? 'Search on' : 'Show more'}</button>`}
       </section>
       <div class="column">
         ${details()}
@@ -67,7 +70,12 @@ export function KeysPage({ parameters, canWrite }) {
     </div>`;
 }
 
-const emptyText = prefix => (prefix ? `No key begins with ${prefix}` : 'This database has no keys.');
+const isPattern = search => search.includes('*');
+
+function emptyText(search) {
+  if (isPattern(search)) return `No key matches ${search}`;
+  return search ? `No key begins with ${search}` : 'This database has no keys.';
+}
 
 // The choice of a database. It is hidden if there is none, or if the access token may not count keys.
 function Databases({ chosen }) {
@@ -94,7 +102,7 @@ function listItem(row, prefix, openKey) {
   return html`
     <li key=${row.key}>
       <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, prefix })}>
-        ${nameOf(row.key, prefix)}
+        ${isPattern(prefix) ? nameInDatabase(row.key) : nameOf(row.key, prefix)}
       </a>
       <small>${typeAndLength(row)}${row.expiresAt && `, expires in ${duration(secondsUntil(row.expiresAt))}`}</small>
     </li>`;
@@ -114,13 +122,14 @@ function Path({ prefix }) {
 
 const nameOf = (text, prefix) => text.slice(folderOf(prefix).length) || '(empty name)';
 
-// Returns the rows below a prefix, a function that reads them again, and a function that reads more.
+// Returns the rows for a prefix or a pattern, a function that reads them again, and a function that reads more.
 function useList(prefix) {
   const [list, setList] = useState({});
   const wanted = useRef(prefix);
   wanted.current = prefix;
   const read = async (rows, after) => {
-    const next = await readFolder(prefix, rows, after).catch(error => ({ error }));
+    const readRows = isPattern(prefix) ? readMatches : readFolder;
+    const next = await readRows(prefix, rows, after, () => wanted.current === prefix).catch(error => ({ error }));
 
     // While the user types, answers for earlier prefixes still arrive.
     if (wanted.current !== prefix) return;
@@ -133,6 +142,24 @@ function useList(prefix) {
     read([], null);
   }, [prefix]);
   return [list, () => read([], null), () => read(list.rows, list.next)];
+}
+
+// Returns about pageRows more keys that match. Stops earlier after maxSearchRequests, or if the user has typed on.
+async function readMatches(match, rows, after, isWanted) {
+  rows = [...rows];
+  const end = rows.length + pageRows;
+  let id = null;
+  let requests = 0;
+  do {
+    const query = new URLSearchParams({ match, limit: 1000 });
+    if (after !== null) query.set('after', after);
+    const page = await getJson(`/v1/kv?${query}`);
+    id ??= page.id;
+    rows.push(...page.keys);
+    after = page.next;
+    requests++;
+  } while (after && rows.length < end && requests < maxSearchRequests && isWanted());
+  return { rows, next: after, id };
 }
 
 // Returns up to pageRows more folders and keys. Each request skips the rest of a folder, however large that is.

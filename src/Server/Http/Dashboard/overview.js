@@ -3,10 +3,11 @@
 import { html } from './vendor.js';
 import { processesOf, useFeed } from './feeds.js';
 import { NewestEvents } from './events.js';
-import { BusyQueues, HotKeys, KeyLink } from './hot.js';
+import { HotKeys, KeyLink } from './hot.js';
 import { ClusterMap } from './map.js';
 import { Numbers } from './numbers.js';
-import { bytes, count, exactTime, milliseconds, rate } from './format.js';
+import { Queues } from './queues.js';
+import { bytes, count, exactTime, milliseconds, percent, rate } from './format.js';
 import { isSlow, situationOf } from './situation.js';
 
 export function Overview({ cluster, stats }) {
@@ -21,7 +22,8 @@ export function Overview({ cluster, stats }) {
       cluster.warnings.length > 0 &&
       html`<ul class="warnings">${cluster.warnings.map(warning => html`<li key=${warning}>${warning}</li>`)}</ul>`
     }
-    <div class="row redis"><${BusyQueues} limit=${5} /><${SlowCommands} stats=${stats} /></div>
+    <${Space} cluster=${cluster} stats=${stats} />
+    <div class="row redis"><${Queues} /><${SlowCommands} stats=${stats} /></div>
     <div class="row">
       <section class="card">
         <h2>Cluster</h2>
@@ -45,6 +47,30 @@ export function Overview({ cluster, stats }) {
     <${Nodes} cluster=${cluster} stats=${stats} />`;
 }
 
+// The size of the data, the quota, and the free space of the fuller master's disk.
+function Space({ cluster, stats }) {
+  const { value: data } = useFeed('/v1/databases', 3_000);
+  if (!data || !cluster.masters) return null;
+  const { primary, secondary, learner } = cluster.masters;
+  const processes = processesOf(stats);
+  const [fullest] = [primary, secondary ?? learner]
+    .map(name => processes.get(name))
+    .filter(process => process?.disk?.freeBytes != null)
+    .sort((one, other) => one.disk.freeBytes - other.disk.freeBytes);
+  const figure = (value, text) => html`<div><strong>${value}</strong><small>${text}</small></div>`;
+  return html`
+    <section class="card space" aria-label="Space">
+      ${figure(count(data.keys.reduce((sum, keys) => sum + keys)), 'keys')}
+      ${figure(bytes(data.sizeBytes), 'keys and values')}
+      ${
+        data.maxBytes
+          ? figure(percent(Math.floor((100 * data.sizeBytes) / data.maxBytes) / 100), `of the quota of ${bytes(data.maxBytes)}`)
+          : figure('No quota', 'Data:MaxBytes is not set')
+      }
+      ${fullest && figure(bytes(fullest.disk.freeBytes), `free on the disk of ${fullest.name}`)}
+    </section>`;
+}
+
 function SlowCommands({ stats }) {
   const commands = (stats?.processes ?? [])
     .flatMap(process => process.redis?.slowCommands ?? [])
@@ -55,12 +81,12 @@ function SlowCommands({ stats }) {
       <h2>Slow commands</h2>
       <p class="hint">The latest of SLOWLOG, from all nodes and gateways.</p>
       <table class="slow">
-        <thead><tr><th>Time</th><th>Command</th><th>Key</th><th>Took</th></tr></thead>
+        <thead><tr><th class="type">Time</th><th>Command</th><th>Key</th><th>Took</th></tr></thead>
         <tbody>
           ${commands.slice(0, 5).map(
             command => html`
             <tr>
-              <td class="soft">${exactTime(command.time)}</td>
+              <td class="soft type">${exactTime(command.time)}</td>
               <td>${command.name.toUpperCase()}</td>
               <td class="key">${command.key && html`<${KeyLink} name=${command.key} />`}</td>
               <td>${milliseconds(command.milliseconds)}</td>

@@ -38,7 +38,7 @@ export function situationOf(cluster, stats, events = []) {
     const slowDisks = describeSlowDisks(stats, [primary, secondary]);
     const cacheNodes = describeCacheNodes(cluster.nodes.length - 2);
     return {
-      level: slowDisks !== '' || down.length > 0 ? 'warning' : 'good',
+      level: slowDisks !== '' || down.length > 0 || cluster.warnings.length > 0 ? 'warning' : 'good',
       title: twoNodesTitle,
       why: takeoverText + roles + slowDisks + cacheNodes,
     };

@@ -1,7 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
+using Diststore.Redis.Commands;
 using Diststore.Server.Formats;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Requests;
@@ -22,8 +24,17 @@ internal sealed class ListRoutes(IDiststore diststore)
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        ReadOnlySpan<string> names = ["prefix", "after", "limit", ConsistencyHeaders.Consistency, "values", "count"];
-        Span<string?> parameters = [null, null, null, null, null, null];
+        ReadOnlySpan<string> names =
+        [
+            "prefix",
+            "after",
+            "limit",
+            ConsistencyHeaders.Consistency,
+            "values",
+            "count",
+            "match",
+        ];
+        Span<string?> parameters = [null, null, null, null, null, null, null];
         if (!target.TryGetParameters(names, parameters, out string? problem))
         {
             return Problems.WriteBadRequestAsync(context, problem);
@@ -35,6 +46,7 @@ internal sealed class ListRoutes(IDiststore diststore)
         string? consistency = parameters[3];
         string? values = parameters[4];
         string? count = parameters[5];
+        byte[]? pattern = parameters[6] is { } match ? Encoding.UTF8.GetBytes(match) : null;
         IHeaderDictionary headers = context.Request.Headers;
         if (
             !ConsistencyHeaders.TryRead(
@@ -51,6 +63,15 @@ internal sealed class ListRoutes(IDiststore diststore)
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
+        if (pattern is not null && (fields == ListFields.Count || pattern.Length > Glob.MaxBytes))
+        {
+            problem = $"the parameter match takes at most {Glob.MaxBytes} bytes, and does not go with count";
+            return Problems.WriteBadRequestAsync(context, problem);
+        }
+
+        // Only the keys that begin like the pattern are read.
+        string patternStart = Encoding.UTF8.GetString(Glob.PrefixOf(pattern));
+        prefix = patternStart.StartsWith(prefix, StringComparison.Ordinal) ? patternStart : prefix;
         if (RequestAccess.NarrowToTokenPrefix(context, ref prefix) is { } denied)
         {
             return Problems.WriteAsync(context, denied);
@@ -58,10 +79,8 @@ internal sealed class ListRoutes(IDiststore diststore)
 
         // A listing is either normal or strong. If the request asks for any consistency but the default, such as a
         // maximum age, the listing is strong, because a strong listing meets every requirement of freshness.
-        return ListAsync(
-            context,
-            new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsDefaultConsistency, fields)
-        );
+        var query = new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsDefaultConsistency, fields);
+        return ListAsync(context, query, pattern);
     }
 
     private static bool TryGetFields(
@@ -114,7 +133,7 @@ internal sealed class ListRoutes(IDiststore diststore)
         return LimitParameter.TryParse(text, DefaultLimit, ListQuery.MaxLimit, out limit, out problem);
     }
 
-    private async Task ListAsync(HttpContext context, ListQuery query)
+    private async Task ListAsync(HttpContext context, ListQuery query, byte[]? pattern)
     {
         Reply<ListResult> reply = await diststore.ListAsync(query, context.RequestAborted);
         if (reply.IsRefused)
@@ -124,6 +143,14 @@ internal sealed class ListRoutes(IDiststore diststore)
         }
 
         ListResult page = reply.Value;
+        if (pattern is not null)
+        {
+            ListedKey[] matches = Array.FindAll(page.Keys, listed =>
+                Glob.Matches(pattern, Encoding.UTF8.GetBytes(listed.Key))
+            );
+            page = page with { Keys = matches };
+        }
+
         byte[] body = query.Fields == ListFields.Count ? CountJson(page) : KeysJson(page, query.Fields);
         await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, reply.Node);
     }

@@ -1,10 +1,12 @@
 using System.Globalization;
+using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
+using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
@@ -12,7 +14,9 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Endpoints;
 
-/// <summary><c>GET /v1/elements/{key}</c> and <c>/v1/databases</c>: the data of Redis clients.</summary>
+/// <summary>
+/// <c>GET /v1/elements/{key}</c>, <c>/v1/queues</c> and <c>/v1/databases</c>: the data of Redis clients.
+/// </summary>
 internal sealed class RedisRoutes(IDiststore diststore)
 {
     private const int DefaultLimit = 100;
@@ -36,25 +40,27 @@ internal sealed class RedisRoutes(IDiststore diststore)
             return;
         }
 
-        Command[] pipeline = [new ReadElements(key, offset, limit)];
-        var request = new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone);
-        Reply<PipelineResult[]> answer = await diststore.QueryAsync(request);
-        if (answer.Value is [{ Results: [{ IsOverLimit: true }] }])
+        if (await QueryAsync(context, new ReadElements(key, offset, limit)) is { } json)
         {
-            answer = await diststore.QueryAsync(request with { IsLarge = true });
+            await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, json);
         }
+    }
 
-        if (answer.Value is not [{ Results: [var result] }])
+    public async Task ShowQueuesAsync(HttpContext context, RequestTarget target)
+    {
+        if (await QueryQueuesAsync(context, target) is { } json)
         {
-            await UnavailableAsync(context, answer.Refusal?.Text);
+            await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, json);
         }
-        else if (ProblemOf(result) is { } refusal)
+    }
+
+    // These are not a part of /metrics, because they have the names of keys, and so depend on the access token.
+    public async Task ShowQueueMetricsAsync(HttpContext context, RequestTarget target)
+    {
+        if (await QueryQueuesAsync(context, target) is { } json)
         {
-            await Problems.WriteAsync(context, refusal);
-        }
-        else
-        {
-            await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, result.Reply!);
+            QueueList list = JsonSerializer.Deserialize(json, QueueJson.Default.QueueList)!;
+            await ResponseWriter.WriteBodyAsync(context, QueueMetrics.ContentType, QueueMetrics.Format(list.Queues));
         }
     }
 
@@ -73,8 +79,56 @@ internal sealed class RedisRoutes(IDiststore diststore)
             return;
         }
 
-        var response = new DatabasesResponse(totals.Counts.Values[..DatabasePrefixes.Count]);
+        var response = new DatabasesResponse(
+            totals.Counts.Values[..DatabasePrefixes.Count],
+            totals.LiveBytes,
+            totals.MaxBytes > 0 ? totals.MaxBytes : null
+        );
         await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Serialize(response), page.Node);
+    }
+
+    private async Task<byte[]?> QueryQueuesAsync(HttpContext context, RequestTarget target)
+    {
+        if (!target.TryGetParameter("prefix", out string? requestedPrefix, out string? problem))
+        {
+            await Problems.WriteBadRequestAsync(context, problem);
+            return null;
+        }
+
+        string prefix = requestedPrefix ?? "";
+        if (RequestAccess.NarrowToTokenPrefix(context, ref prefix) is { } denied)
+        {
+            await Problems.WriteAsync(context, denied);
+            return null;
+        }
+
+        return await QueryAsync(context, new ReadQueues(prefix));
+    }
+
+    // Returns the reply. If there is none, responds with the error and returns null.
+    private async Task<byte[]?> QueryAsync(HttpContext context, Command query)
+    {
+        Command[] pipeline = [query];
+        var request = new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone);
+        Reply<PipelineResult[]> answer = await diststore.QueryAsync(request);
+        if (answer.Value is [{ Results: [{ IsOverLimit: true }] }])
+        {
+            answer = await diststore.QueryAsync(request with { IsLarge = true });
+        }
+
+        if (answer.Value is not [{ Results: [var result] }])
+        {
+            await UnavailableAsync(context, answer.Refusal?.Text);
+            return null;
+        }
+
+        if (ProblemOf(result) is { } refusal)
+        {
+            await Problems.WriteAsync(context, refusal);
+            return null;
+        }
+
+        return result.Reply;
     }
 
     private static ApiProblem? ProblemOf(CommandResult result)

@@ -53,6 +53,8 @@ internal static class Routes
         manyKeys.MapMethods("/v1/kv", GetOrHead, Create<ListRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
         manyKeys.MapPost("/v1/read", Create<MultiGetRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
         manyKeys.MapMethods("/v1/changes", GetOrHead, Create<ChangeRoutes>(reads).InvokeAsync);
+        manyKeys.MapMethods("/v1/queues", GetOrHead, redis.ShowQueuesAsync);
+        manyKeys.MapMethods("/v1/queues/metrics", GetOrHead, redis.ShowQueueMetricsAsync);
         manyKeys.MapMethods("/list", GetOrHead, Create<NodeKeyRoutes>(reads).InvokeAsync);
 
         RouteGroupBuilder noKeys = reads.MapGroup("").WithKeys(KeySource.None);

@@ -44,6 +44,25 @@ internal sealed class HttpInstruments
             "{request}",
             "Requests that write, by the name of the access token."
         );
+        AddCounter("diststore.http.errors", "Reads and writes that failed with a status of 500 or above.", () =>
+            stats.ReadTotals(ClientPortKind.Http).Errors
+        );
+        AddCounter("diststore.cache.reads", "Keys that were read by HTTP or at Redis:LocalCachePort.", () =>
+            ReadCacheTotals(stats).Reads
+        );
+        AddCounter("diststore.cache.misses", "Those of these keys whose read needed another process.", () =>
+        {
+            RequestCounts totals = ReadCacheTotals(stats);
+            return totals.Reads - totals.Hits;
+        });
+
+        void AddCounter(string name, string description, Func<double> read) =>
+            meter.CreateObservableCounter(
+                name,
+                () => new Measurement<long>((long)read(), _nodeTag),
+                unit: null,
+                description
+            );
     }
 
     public void OnEnded(HttpContext context, Endpoint route, TimeSpan duration)
@@ -56,6 +75,10 @@ internal sealed class HttpInstruments
             new("http.response.status_code", BoxedStatuses[context.Response.StatusCode])
         );
     }
+
+    // Reads at Redis:Port never use a local cache.
+    private static RequestCounts ReadCacheTotals(RequestStats stats) =>
+        stats.ReadTotals(ClientPortKind.Http).Plus(stats.ReadTotals(ClientPortKind.RedisLocalCache));
 
     // Unknown methods share one tag. Otherwise each method that a client invents would create a time series.
     private static string MethodTag(string method) =>

@@ -28,7 +28,7 @@ internal sealed record AccessResponse(string? Name, TokenRole Role, string? Pref
 
 internal sealed record CountResponse(long Count, long Bytes, string? Next);
 
-internal sealed record DatabasesResponse(long[] Keys);
+internal sealed record DatabasesResponse(long[] Keys, long SizeBytes, long? MaxBytes);
 
 internal sealed record DeleteResponse(long Deleted, bool More);
 

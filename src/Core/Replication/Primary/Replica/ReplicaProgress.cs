@@ -24,6 +24,10 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     // sequence, the registry is asked to add the learner to the in-sync set.
     private long _admissionSequence;
 
+    // The sequence through which the other master is known to have all writes. Volatile.
+    private long _confirmedSequence;
+    private string? _confirmedBy; // the name of that master
+
     private string? _dropReason; // set while the secondary is being dropped
 
     /// <summary>The current state. Only <see cref="TransitionTo"/> changes it.</summary>
@@ -57,6 +61,20 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
     public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
 
+    /// <summary>
+    /// The number of writes in the log that the other master has not confirmed; null if there is no other master. A
+    /// new learner has confirmed none until its full sync ends. Thread-safe.
+    /// </summary>
+    public long? Lag
+    {
+        get
+        {
+            // The end of the log is read first, so that newer writes do not count.
+            long end = context.State.Last.Sequence;
+            return View.Other is null ? null : Math.Max(0, end - Volatile.Read(ref _confirmedSequence));
+        }
+    }
+
     /// <summary>The sequence after which a learner still needs changes. Later tombstones must be kept.</summary>
     public long KeepTombstonesAfter { get; private set; } = long.MaxValue;
 
@@ -69,6 +87,13 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         {
             context.Log.Dropped(_link!.Peer, reason, view.Epoch);
             context.Events.OutOfSync(_link.Peer.Name, reason, view.Epoch);
+        }
+
+        if (view.OtherInSync || view.Other?.Name != _confirmedBy)
+        {
+            // A master in sync has all committed writes. A master that was just dropped keeps its number.
+            _confirmedBy = view.Other?.Name;
+            Volatile.Write(ref _confirmedSequence, view.OtherInSync ? context.State.Applied.Sequence : 0);
         }
 
         TransitionTo(ReplicaState.None);
@@ -184,6 +209,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
 
         KeepTombstonesAfter = request.Since;
+        Volatile.Write(ref _confirmedSequence, request.Since);
         ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
 
         // Checked again, because tombstones may have been purged during the read.
@@ -236,6 +262,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     public void OnProgress(FreshnessTimestamp sentAt)
     {
         roleManager.ReadLease.Extend(View, sentAt);
+        Volatile.Write(ref _confirmedSequence, Math.Max(_confirmedSequence, _link?.AcknowledgedSequence ?? 0));
         primary.Writes.Wake();
         AdmitIfCaughtUp();
     }

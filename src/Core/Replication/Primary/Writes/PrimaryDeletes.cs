@@ -68,6 +68,10 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
             context.UtcNow
         );
         HeaderPage page = await context.Store.ScanUserHeadersAsync(scan);
+        if (DatabasePrefixes.AreSparedBy(request.Prefix))
+        {
+            page = WithoutDatabases(page);
+        }
 
         // Without a delete, nothing else would show that this node is still the primary.
         if (!page.Headers.Any() && !await primary.Verifier.VerifyAsync())
@@ -96,6 +100,22 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
             DeletedThrough: page.Applied,
             Last: lastPosition
         );
+    }
+
+    // If the page ends among the keys of the databases, the next one begins behind them. Otherwise a request could use
+    // up its time on them, and each further request would do the same.
+    private static HeaderPage WithoutDatabases(HeaderPage page)
+    {
+        const string BehindDatabases = DatabasePrefixes.Reserved + "\U0010FFFF";
+        bool endsInDatabases = IsReserved(page.Next) && KeyOrder.Instance.Compare(page.Next, BehindDatabases) < 0;
+        return page with
+        {
+            Headers = page.Headers.RemoveAll(static header => IsReserved(header.Key)),
+            Next = endsInDatabases ? BehindDatabases : page.Next,
+        };
+
+        static bool IsReserved(string? key) =>
+            key?.StartsWith(DatabasePrefixes.Reserved, StringComparison.Ordinal) == true;
     }
 
     private Task<WriteReply> DeleteKeyAsync(EntryHeader header)
