@@ -13,6 +13,7 @@ using Diststore.Silo.Membership;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using OpenTelemetry.Metrics;
 using Orleans.Configuration;
 
 namespace Diststore.Silo.Hosting;
@@ -67,6 +68,8 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
             throw;
         }
 
+        // The exporter must listen before the node creates its counters. Otherwise it would miss their initial zeros.
+        app.Services.GetRequiredService<MeterProvider>();
         var node = app.Services.GetRequiredService<Node>();
 
         // The HTTP server stops before Node.StopAsync is called. So the node must report itself as not ready earlier,

@@ -182,6 +182,11 @@ internal static class OfflineOperations
         }
 
         RocksStore.Wipe(settings.DataPath);
+        if (settings.Cluster.Join.Count > 0)
+        {
+            VotersCluster.MarkAsEmptied(settings);
+        }
+
         return $"The store in {settings.DataPath} is deleted. "
             + $"Once started, {settings.Node.Name} syncs from the others.";
     }

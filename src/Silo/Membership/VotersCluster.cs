@@ -22,6 +22,13 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     // stores the view at the voters, and deletes the file.
     private const string FirstViewFileName = "first-view.json";
 
+    // This empty file marks a node whose store an operator has deleted. The node's next start deletes it.
+    private const string EmptiedFileName = "emptied";
+
+    // The longest time for which such a node waits for a master, and its pause between two looks.
+    private static readonly TimeSpan MaxWaitForMaster = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan MasterCheckPause = TimeSpan.FromMilliseconds(500);
+
     // The time for which a restored node observes whether the former masters still run. It is long enough for a running
     // master to send an IAmAlive, and for the registry to store the committed position.
     private static readonly TimeSpan ObservationTime =
@@ -70,6 +77,17 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         });
     }
 
+    /// <summary>
+    /// Makes the next start of this node wait for a master. Otherwise, after a restore, the node would join the former
+    /// cluster, report its masters as lost, and fail as soon as the restored node has replaced the view.
+    /// </summary>
+    public static void MarkAsEmptied(SiloSettings settings) => OwnerImpersonation.Run(settings.DataPath, () =>
+        {
+            Directory.CreateDirectory(settings.VoterPath);
+            File.WriteAllBytes(Path.Combine(settings.VoterPath, EmptiedFileName), []);
+            return true; // Run needs a result
+        });
+
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
     {
         await voter.JoinAsync(onWaiting, stop);
@@ -78,16 +96,13 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             settings.Node.Name,
             new IPEndPoint(settings.Address, settings.Silo.Port)
         );
-        string file = Path.Combine(settings.VoterPath, FirstViewFileName);
-        if (!File.Exists(file))
-        {
-            return;
-        }
 
         // The first view applies only to the restored store. The operator may have emptied or replaced that store since
         // the restore.
-        FirstView restore = Read(file);
-        if (restore.View.Primary.StoreId == storeId)
+        string file = Path.Combine(settings.VoterPath, FirstViewFileName);
+        string emptiedFile = Path.Combine(settings.VoterPath, EmptiedFileName);
+        FirstView? restore = File.Exists(file) ? Read(file) : null;
+        if (restore?.View.Primary.StoreId == storeId)
         {
             StoredView stored = await Views.ReadAsync();
 
@@ -106,8 +121,37 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
                 );
             }
         }
+        else if (File.Exists(emptiedFile))
+        {
+            onWaiting("its store was emptied, so it waits for a master to copy the data from");
+            await WaitForMasterAsync(onWaiting, stop);
+        }
 
         File.Delete(file);
+        File.Delete(emptiedFile);
+    }
+
+    private async Task WaitForMasterAsync(Action<string> onWaiting, CancellationToken stop)
+    {
+        long startedAt = TimeProvider.System.GetTimestamp();
+        IAmAliveTable reportsBefore = await voter.Metadata.GetIAmAliveTableAsync();
+        while (TimeProvider.System.GetElapsedTime(startedAt) < MaxWaitForMaster)
+        {
+            try
+            {
+                MasterView? view = (await Views.ReadAsync()).View;
+                if (view is null || await FindLiveMasterAsync(reportsBefore, view) is not null)
+                {
+                    return;
+                }
+            }
+            catch (Exception exception) when (exception is IOException or MetadataUnavailableException)
+            {
+                onWaiting(exception.Message);
+            }
+
+            await Task.Delay(MasterCheckPause, TimeProvider.System, stop);
+        }
     }
 
     // The other nodes may have kept running while this restored node was stopped. Observes them for ObservationTime,

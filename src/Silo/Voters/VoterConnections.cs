@@ -31,12 +31,18 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     /// <param name="identity">
     /// The identity of this process in the handshake; <see langword="null"/> without a cluster key.
     /// </param>
-    public VoterConnections(IServiceProvider services, IPAddress ownAddress, PeerIdentity? identity)
+    /// <param name="isPatient">True to allow a connection the time of a whole call, as an operator's command can.</param>
+    public VoterConnections(
+        IServiceProvider services,
+        IPAddress ownAddress,
+        PeerIdentity? identity,
+        bool isPatient = false
+    )
     {
         _ownAddress = ownAddress;
         var handler = new SocketsHttpHandler
         {
-            ConnectTimeout = ConnectTimeout,
+            ConnectTimeout = isPatient ? CallTimeout : ConnectTimeout,
             PooledConnectionLifetime = ConnectionLifetime,
             UseProxy = false,
             ConnectCallback = identity is null ? ConnectPlainAsync : ConnectGuardedAsync,

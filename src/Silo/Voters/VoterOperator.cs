@@ -15,7 +15,7 @@ public sealed class VoterOperator : IDisposable
     private const int MinProbes = 3;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan SilenceTimeout = TimeSpan.FromSeconds(15);
 
     private readonly ServiceProvider _services;
     private readonly VoterConnections _connections;
@@ -37,7 +37,7 @@ public sealed class VoterOperator : IDisposable
 
         _options = options;
         _services = services.BuildServiceProvider();
-        _connections = new VoterConnections(_services, options.Endpoint.Address, identity);
+        _connections = new VoterConnections(_services, options.Endpoint.Address, identity, isPatient: true);
     }
 
     /// <summary>The time in which new voters must answer. It allows for voters that are still starting.</summary>
@@ -328,9 +328,7 @@ public sealed class VoterOperator : IDisposable
                 // The id of the asking voter is empty, because this process is no voter.
                 return await _connections.At(address).DescribeAsync(Guid.Empty);
             }
-            catch (Exception exception)
-                when (exception is HttpRequestException or TimeoutException or IOException or OperationCanceledException
-                )
+            catch (Exception exception) when (exception is HttpRequestException or TimeoutException or IOException)
             {
                 bool isPortClosed =
                     exception.GetBaseException() is SocketException { SocketErrorCode: SocketError.ConnectionRefused };

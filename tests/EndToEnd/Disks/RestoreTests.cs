@@ -4,13 +4,38 @@ using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Disks;
 
-/// <summary>A restore to a disk that is too small.</summary>
+/// <summary>A restore of a cluster, and one to a disk that is too small.</summary>
 public sealed class RestoreTests
 {
     private const int Values = 30;
     private const int ValueBytes = 1 << 20;
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
+
+    [Fact, Trait("Category", "nightly")]
+    public async Task A_restore_logs_no_error()
+    {
+        using var directory = new TempDirectory();
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await cluster[1].Http.PutUntilDoneAsync("key", "1", cluster.Tails);
+        await cluster.WaitForTwoMastersAsync(cluster[1], Timeout);
+        Answer backup = await cluster[1].Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup");
+        await File.WriteAllBytesAsync(directory["backup"], backup.Body);
+        cluster.Nodes.ToList().ForEach(static node => node.Kill());
+        foreach (SiloProcess node in cluster.Nodes)
+        {
+            string[] arguments = node == cluster[1] ? ["--restore", directory["backup"]] : ["--empty"];
+            (int exit, string output) = await node.RunAsync(Timeout, arguments);
+            Assert.True(exit == 0, output);
+        }
+
+        await cluster.StartAgainAsync();
+        await cluster.WaitForTwoMastersAsync(cluster[1], Timeout);
+
+        Assert.All(cluster.Nodes, static node =>
+            Assert.DoesNotContain(" fail: ", node.Output, StringComparison.Ordinal)
+        );
+    }
 
     [SkippableFact, Trait("Category", "nightly")]
     public async Task A_disk_that_fills_up_is_said_and_a_second_try_with_room_restores_all()
