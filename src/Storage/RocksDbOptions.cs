@@ -166,6 +166,7 @@ internal static class RocksDbOptions
         {
             ColumnFamily.Entries or ColumnFamily.Values => total / 2,
             ColumnFamily.Changes => total / 8,
+            ColumnFamily.Lengths => MiB, // a scan steps over the deleted rows in the buffer
             _ => total / 4,
         };
     }

@@ -54,7 +54,7 @@ internal static class StoreOpening
             );
         }
 
-        using RocksDb db = OpenDatabase(options, isReadOnly: true);
+        using RocksDb db = OpenForCheck(options);
         long rocksDbSequence = db.Sequence;
         byte[]? identityRow = ReadOrThrow(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
         if (identityRow is null)
@@ -67,16 +67,7 @@ internal static class StoreOpening
             throw Damaged(path, "its identity is missing, as after an interrupted restore");
         }
 
-        int format = ReadOrThrow(path, () => MetaRows.ReadFormat(identityRow));
-        if (format != MetaRows.Format)
-        {
-            throw new StoreOpenException(
-                StoreOpenProblem.OtherFormat,
-                $"the data directory {path} was written by another release "
-                    + $"(format {format}, this one reads {MetaRows.Format})"
-            );
-        }
-
+        CheckFormat(path, identityRow);
         string cluster = ReadOrThrow(path, () => MetaRows.ReadIdentity(identityRow)).ClusterId;
         if (cluster != options.ClusterId)
         {
@@ -164,6 +155,40 @@ internal static class StoreOpening
         }
 
         return new OpenedStore(id, state with { Pending = pending.ToImmutable() });
+    }
+
+    // A store of another format can lack a family. It must be refused, and not be quarantined as damaged.
+    private static RocksDb OpenForCheck(RocksStoreOptions options)
+    {
+        try
+        {
+            return OpenDatabase(options, isReadOnly: true);
+        }
+        catch (StoreOpenException exception) when (exception.Problem == StoreOpenProblem.Corrupt)
+        {
+            using RocksDb meta = ReadOrThrow(options.Path, () =>
+                RocksDb.OpenMeta(options.Path, options.BlockCacheBytes)
+            );
+            if (ReadOrThrow(options.Path, () => meta.Get(ColumnFamily.Meta, MetaRows.Identity)) is { } identityRow)
+            {
+                CheckFormat(options.Path, identityRow);
+            }
+
+            throw;
+        }
+    }
+
+    private static void CheckFormat(string path, byte[] identityRow)
+    {
+        int format = ReadOrThrow(path, () => MetaRows.ReadFormat(identityRow));
+        if (format != MetaRows.Format)
+        {
+            throw new StoreOpenException(
+                StoreOpenProblem.OtherFormat,
+                $"the data directory {path} was written by another release "
+                    + $"(format {format}, this one reads {MetaRows.Format})"
+            );
+        }
     }
 
     private static RocksDb OpenDatabase(RocksStoreOptions options, bool isReadOnly)

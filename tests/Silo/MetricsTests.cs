@@ -56,6 +56,7 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
                 Value(shown, "diststore_sequence_followed", node) == 1
                 && Value(shown, "diststore_sequence_applied", node) == 1
                 && Value(shown, "diststore_epoch", node) >= 2
+                && Value(shown, "diststore_replica_lag", "node=") == 0
             );
         });
         string primary = Value(shown, "diststore_batches_ordered_total", "node=\"node-1\"") is null
@@ -68,7 +69,6 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         // The full sync has one entry or none, depending on the order of write and sync.
         Assert.Contains($"kind=\"full\",node=\"{learner}\"", shown, StringComparison.Ordinal);
         Assert.Equal(1, Value(shown, "diststore_cache_reads_total", "node=\"node-1\""));
-        Assert.NotNull(Value(shown, "diststore_replica_lag", $"node=\"{primary}\""));
         Assert.Null(Value(shown, "diststore_replica_lag", $"node=\"{learner}\""));
 
         // Otherwise a rate would miss the first error.

@@ -49,6 +49,7 @@ public sealed class OpeningTests : IDisposable
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
             db.Put(MetaRows.Identity, new RowWriter().Int(MetaRows.Format - 1).Written);
+            db.DropColumnFamily("lengths");
         }
 
         Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9)");

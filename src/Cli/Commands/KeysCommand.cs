@@ -46,8 +46,8 @@ internal sealed class KeysCommand : ClusterCommand
     )
     {
         string wanted = parsed.GetValue(_prefix) ?? "";
-        bool isPattern = wanted.Contains('*');
-        string start = isPattern ? wanted[..wanted.AsSpan().IndexOfAny(@"*?[\")] : wanted;
+        bool isPattern = wanted.Replace(@"\*", "").Contains('*');
+        string start = isPattern ? wanted[..wanted.AsSpan().IndexOfAny(@"*?[\")] : wanted.Replace(@"\*", "*");
         KeySelection selection = _database.Select(parsed, start);
         var options = new ListOptions { Match = isPattern ? _database.ToStored(parsed, wanted) : null };
         int databasePrefixLength = _database.ToStored(parsed, "").Length;
@@ -98,8 +98,10 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
+        bool isEmpty = true;
         await foreach (EntryInfo info in infos.Select(AsInDatabase))
         {
+            isEmpty = false;
             if (isNulSeparated)
             {
                 await Terminal.Text.WriteAsync($"{info.Key}\0");
@@ -108,6 +110,11 @@ internal sealed class KeysCommand : ClusterCommand
             {
                 await Terminal.Text.WriteLineAsync(Line(info, output));
             }
+        }
+
+        if (isEmpty && !isPattern && wanted.AsSpan().ContainsAny('?', '['))
+        {
+            Terminal.Report("no key begins with this text. Without a *, it is a prefix and not a pattern");
         }
 
         return ExitCode.Success;

@@ -62,7 +62,9 @@ internal sealed class VotersCommand : CliCommand
 
         // After a change, the exit code says that it was done. An address of Cluster:Join may belong to a former voter.
         bool isKnown = voters.Any(static voter => voter.Role != "none");
-        bool isVoterLost = voters.Any(static voter => voter.Role != "none" && !voter.Answers);
+        bool isVoterLost = voters.Any(static voter =>
+            voter is { Role: "waiting" } or { Role: not "none", Answers: false }
+        );
         return request is ["show"] && (isVoterLost || !isKnown) ? ExitCode.Negative : ExitCode.Success;
     }
 

@@ -29,12 +29,20 @@ internal sealed unsafe class RocksDb : IDisposable
     /// changes nothing.
     /// </summary>
     /// <exception cref="RocksDbException">The database cannot be opened.</exception>
-    public static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly = false)
+    public static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly = false) =>
+        Open(path, blockCacheBytes, isReadOnly, Enum.GetValues<ColumnFamily>());
+
+    /// <summary>Opens only the meta family for reading. The stores of all formats have that family.</summary>
+    /// <exception cref="RocksDbException">The database cannot be opened.</exception>
+    public static RocksDb OpenMeta(string path, long blockCacheBytes) =>
+        Open(path, blockCacheBytes, isReadOnly: true, [ColumnFamily.Meta]);
+
+    // The families are the first ones, in the order of their numbers.
+    private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly, ColumnFamily[] families)
     {
-        ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
         using DatabaseOptions databaseOptions = RocksDbOptions.Database(blockCacheBytes);
         DatabaseOptions[] familyOptions = RocksDbOptions.Families(families, blockCacheBytes);
-        string[] names = RocksDbOptions.Names;
+        string[] names = RocksDbOptions.Names[..families.Length];
         nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
         nint[] familyHandles = new nint[families.Length]; // the native call below fills this array
         nint db;

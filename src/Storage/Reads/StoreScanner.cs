@@ -323,14 +323,15 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
     }
 
     // Reads at most `limit` rows, and seeks at most twice in each group of lengths.
-    public List<string> ReadLongest(byte type, string prefix, int limit, Snapshot snapshot)
+    public unsafe List<string> ReadLongest(byte type, string prefix, int limit, Snapshot snapshot)
     {
         List<string> keys = [];
         byte[] encodedPrefix = RowFormat.EncodeKey(prefix);
         var start = new RowWriter();
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Lengths, snapshot);
+        byte nextType = (byte)(type + 1);
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Lengths, snapshot, end: &nextType);
         rows.Seek([type]);
-        while (keys.Count < limit && rows.IsValid && rows.Key[0] == type)
+        while (keys.Count < limit && rows.IsValid)
         {
             ReadOnlySpan<byte> key = rows.Key[2..];
             if (key.StartsWith(encodedPrefix))

@@ -117,7 +117,8 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
     public async Task The_metrics_of_queues_have_the_lag_of_groups_and_escaped_names()
     {
         await _redis.AskAsync("XGROUP CREATE a\\b mail 0 MKSTREAM");
-        await _redis.SendAsync(Enumerable.Repeat("XADD a\\b * f v", 50));
+        await _redis.SendAsync(Enumerable.Range(1, 51).Select(static id => $"XADD a\\b {id} f v"));
+        await _redis.AskAsync("XDEL a\\b 20");
         await _redis.AskAsync("XREADGROUP GROUP mail ann COUNT 2 STREAMS a\\b >");
 
         string text = await _http.GetStringAsync(new Uri(_node.Address, "/v1/queues/metrics?prefix=redis/3/"));
@@ -129,6 +130,15 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
             """diststore_stream_group_pending{key="redis/3/a\\b",group="mail"} 2""",
         ];
         Assert.Equal(expected, text.TrimEnd().Split('\n').Where(static line => line[0] != '#'));
+    }
+
+    [Fact]
+    public async Task An_escaped_star_is_a_part_of_a_prefix()
+    {
+        await _redis.SendAsync("MSET a*b 1 axb 1");
+
+        Assert.Equal("a*b\n", (await RunAsync(@"keys a\* --db 3")).Output);
+        Assert.Contains("is a prefix", (await RunAsync("keys a?b --db 3")).Error, StringComparison.Ordinal);
     }
 
     [Fact]

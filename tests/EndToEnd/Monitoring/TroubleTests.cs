@@ -73,7 +73,8 @@ public sealed class TroubleTests(ITestOutputHelper output) : IAsyncLifetime
         await ExpectAsync("worker", check: "^OK: ", page: queues, "DiststoreQueueLong");
         await PanelAsync("Length of queues", static values => values is [20_000, > 12_000, 19_960]);
         Assert.Equal(Queue, (await RunAsync("keys", "bull:*:wait")).Trim());
-        await _page.GotoAsync($"{_primary.Http.Url}/ui/#/keys?prefix=bull:*:wait");
+        await _page.GotoAsync($"{_primary.Http.Url}/ui/#/keys");
+        await _page.GetByLabel("Search").FillAsync("bull:*:wait");
         await _page.GetByRole(AriaRole.Link, new() { Name = Queue }).WaitForAsync();
         await SavePicturesAsync("search");
         await _page.GotoAsync($"{_primary.Http.Url}/ui/#/");

@@ -67,7 +67,11 @@ internal sealed record ReadQueues([property: Id(0)] string Prefix) : Command
     private static GroupInfo Describe(ConsumerGroup group)
     {
         ReadOnlySpan<byte> name = group.Name.Span[..Math.Min(group.Name.Length, MaxGroupNameBytes)];
-        return new GroupInfo(Encoding.UTF8.GetString(name), group.Lag, group.Pending.Count);
+
+        // The lag of XINFO is unknown after XDEL, and an alert would then never fire. So the entries are counted.
+        EntryStream stream = group.Stream;
+        long lag = group.LastId >= stream.LastEntryId ? 0 : stream.Length - stream.CountBefore(group.LastId + 1);
+        return new GroupInfo(Encoding.UTF8.GetString(name), lag, group.Pending.Count);
     }
 }
 
@@ -79,9 +83,9 @@ internal sealed record QueueInfo(string Key, string Type, long Length, GroupInfo
 
 /// <summary>A consumer group.</summary>
 /// <param name="Name">The name.</param>
-/// <param name="Lag">The entries that the group has not read; null if that is unknown, as after <c>XDEL</c>.</param>
+/// <param name="Lag">The entries that the group has not read.</param>
 /// <param name="Pending">The entries that it has read, but not acknowledged.</param>
-internal sealed record GroupInfo(string Name, long? Lag, long Pending);
+internal sealed record GroupInfo(string Name, long Lag, long Pending);
 
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
 [JsonSerializable(typeof(QueueList))]

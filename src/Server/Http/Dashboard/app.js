@@ -70,7 +70,7 @@ function App() {
         !needsToken &&
         html`
         <${View} cluster=${cluster} stats=${stats} parameters=${parameters}
-          canWrite=${canWrite} isAdmin=${isAdmin} />`
+          canWrite=${canWrite} isAdmin=${isAdmin} tokenPrefix=${access?.prefix ?? ''} />`
       }
     </main>`;
 }

@@ -13,10 +13,11 @@ const pageRows = 100;
 const maxSearchRequests = 200; // of 1,000 keys each
 const lastInFolder = '\u{10FFFF}'; // sorts after the keys of a folder, so the next page begins behind it
 
-export function KeysPage({ parameters, canWrite }) {
+export function KeysPage({ parameters, canWrite, tokenPrefix }) {
   const key = parameters.get('key');
-  const search = parameters.get('prefix') ?? folderOf(key ?? '');
-  const prefix = isPattern(search) ? search.split(/[*?[\\]/)[0] : search; // all listed keys begin with it
+  const match = parameters.get('match');
+  const prefix = match?.split(/[*?[\\]/)[0] ?? parameters.get('prefix') ?? (key ? folderOf(key) : tokenPrefix);
+  const search = match ? { match } : { prefix }; // all listed keys begin with `prefix`
   const database = databaseOf(prefix);
   const [isLive, setLive] = useState(false);
   const [list, refresh, more] = useList(search);
@@ -27,10 +28,10 @@ export function KeysPage({ parameters, canWrite }) {
 
   const onCreated = created => {
     refresh();
-    location.hash = link({ key: created, prefix: search });
+    location.hash = link({ key: created, ...search });
   };
   const onClosed = () => {
-    location.hash = link({ prefix: search });
+    location.hash = link(search);
   };
   const details = () => {
     if (parameters.has('new')) return html`<${NewKey} prefix=${prefix} onSaved=${onCreated} />`;
@@ -42,10 +43,10 @@ export function KeysPage({ parameters, canWrite }) {
     <${Path} prefix=${prefix} />
     <div class="tools">
       <${Databases} chosen=${database} />
-      <label class="search">Search <input type="search" value=${nameInDatabase(search)}
+      <label class="search">Search <input type="search" value=${nameInDatabase(match ?? prefix)}
         placeholder="a prefix, or a pattern with *"
         spellcheck=${false} autocapitalize="off"
-        onInput=${event => location.replace(link({ prefix: prefixOf(database) + event.target.value }))} /></label>
+        onInput=${event => location.replace(link(searchFor(prefixOf(database) + event.target.value)))} /></label>
       <label class="switch"><input type="checkbox" checked=${isLive}
         onChange=${event => setLive(event.target.checked)} /> Live changes</label>
       ${canWrite && html`<a class="button" href=${link({ prefix, new: '' })}>New key</a>`}
@@ -53,11 +54,11 @@ export function KeysPage({ parameters, canWrite }) {
     <div class="row browser ${isOpen ? 'open' : ''}">
       <section class="card" aria-label="Keys">
         <${Failure} error=${list.error} />
-        ${isEmpty && html`<p class="soft">${emptyText(nameInDatabase(search))}</p>`}
+        ${isEmpty && html`<p class="soft">${emptyText(search)}</p>`}
         <ul class="keys">
           ${rows?.map(row => listItem(row, search, key))}
         </ul>
-        ${list.next && html`<button onClick=${more}>${isPattern(search) ? 'Search on' : 'Show more'}</button>`}
+        ${list.next && html`<button onClick=${more}>${match ? 'Search on' : 'Show more'}</button>`}
       </section>
       <div class="column">
         ${details()}
@@ -70,11 +71,11 @@ export function KeysPage({ parameters, canWrite }) {
     </div>`;
 }
 
-const isPattern = search => search.includes('*');
+const searchFor = text => (text.includes('*') ? { match: text } : { prefix: text });
 
-function emptyText(search) {
-  if (isPattern(search)) return `No key matches ${search}`;
-  return search ? `No key begins with ${search}` : 'This database has no keys.';
+function emptyText({ match, prefix }) {
+  if (match) return `No key matches ${nameInDatabase(match)}`;
+  return nameInDatabase(prefix) ? `No key begins with ${nameInDatabase(prefix)}` : 'This database has no keys.';
 }
 
 // The choice of a database. It is hidden if there is none, or if the access token may not count keys.
@@ -92,7 +93,8 @@ function Databases({ chosen }) {
     </select></label>`;
 }
 
-function listItem(row, prefix, openKey) {
+function listItem(row, search, openKey) {
+  const { match, prefix } = search;
   if (row.folder !== undefined) {
     return html`
       <li key=${row.folder}>
@@ -101,8 +103,8 @@ function listItem(row, prefix, openKey) {
   }
   return html`
     <li key=${row.key}>
-      <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, prefix })}>
-        ${isPattern(prefix) ? nameInDatabase(row.key) : nameOf(row.key, prefix)}
+      <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, ...search })}>
+        ${match ? nameInDatabase(row.key) : nameOf(row.key, prefix)}
       </a>
       <small>${typeAndLength(row)}${row.expiresAt && `, expires in ${duration(secondsUntil(row.expiresAt))}`}</small>
     </li>`;
@@ -123,24 +125,27 @@ function Path({ prefix }) {
 const nameOf = (text, prefix) => text.slice(folderOf(prefix).length) || '(empty name)';
 
 // Returns the rows for a prefix or a pattern, a function that reads them again, and a function that reads more.
-function useList(prefix) {
+function useList(search) {
   const [list, setList] = useState({});
-  const wanted = useRef(prefix);
-  wanted.current = prefix;
+  const address = link(search);
+  const wanted = useRef(address);
+  wanted.current = address;
+  const isWanted = () => wanted.current === address;
   const read = async (rows, after) => {
-    const readRows = isPattern(prefix) ? readMatches : readFolder;
-    const next = await readRows(prefix, rows, after, () => wanted.current === prefix).catch(error => ({ error }));
+    const { match, prefix } = search;
+    const reading = match ? readMatches(match, rows, after, isWanted) : readFolder(prefix, rows, after);
+    const next = await reading.catch(error => ({ error }));
 
-    // While the user types, answers for earlier prefixes still arrive.
-    if (wanted.current !== prefix) return;
+    // While the user types, answers for earlier searches still arrive.
+    if (!isWanted()) return;
     setList(former => {
-      const keepsFormerRows = next.error && former.prefix === prefix;
-      return keepsFormerRows ? { ...former, ...next } : { ...next, prefix };
+      const keepsFormerRows = next.error && former.address === address;
+      return keepsFormerRows ? { ...former, ...next } : { ...next, address };
     });
   };
   useEffect(() => {
     read([], null);
-  }, [prefix]);
+  }, [address]);
   return [list, () => read([], null), () => read(list.rows, list.next)];
 }
 

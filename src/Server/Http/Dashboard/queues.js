@@ -52,10 +52,7 @@ const row = ({ key, type, length, groups = [], requestsPerSecond }) => html`
     <td class="type">${rate(requestsPerSecond)}</td>
   </tr>`;
 
-function describeGroup({ name, lag, pending }) {
-  const behind = lag === null ? 'has an unknown lag' : `lags by ${count(lag)}`;
-  return `group ${name} ${behind}, ${count(pending)} pending`;
-}
+const describeGroup = ({ name, lag, pending }) => `group ${name} lags by ${count(lag)}, ${count(pending)} pending`;
 
 // Adds the hot queues that are too short for `/v1/queues`. The first two of each type come first, so that long sorted
 // sets, such as those of finished jobs, cannot push a list out of sight.

@@ -39,7 +39,7 @@ internal static class QueueMetrics
         return Encoding.UTF8.GetBytes(text.ToString());
     }
 
-    private static IEnumerable<Sample> SamplesOfGroups(QueueInfo[] queues, Func<GroupInfo, long?> read) =>
+    private static IEnumerable<Sample> SamplesOfGroups(QueueInfo[] queues, Func<GroupInfo, long> read) =>
         queues.SelectMany(
             static queue => queue.Groups,
             (queue, group) => new Sample($"{Label("key", queue.Key)},{Label("group", group.Name)}", read(group))
@@ -48,7 +48,7 @@ internal static class QueueMetrics
     private static void AppendGauge(StringBuilder text, string name, string help, IEnumerable<Sample> samples)
     {
         text.Append(CultureInfo.InvariantCulture, $"# HELP {name} {help}\n# TYPE {name} gauge\n");
-        foreach (Sample sample in samples.Where(static sample => sample.Value is not null))
+        foreach (Sample sample in samples)
         {
             text.Append(CultureInfo.InvariantCulture, $"{name}{{{sample.Labels}}} {sample.Value}\n");
         }
@@ -60,5 +60,5 @@ internal static class QueueMetrics
         return $"{name}=\"{escaped}\"";
     }
 
-    private sealed record Sample(string Labels, long? Value);
+    private sealed record Sample(string Labels, long Value);
 }

@@ -15,6 +15,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     // The maximum size of one page of a sync.
     private const int SyncPageBytes = 1 << 20;
 
+    private const long Unknown = -1; // a sequence
+
     private static readonly Refusal Compacted = new(RefusalCode.Gone, "tombstones that the learner needs were purged");
 
     private PeerLink? _link; // set while batches are sent
@@ -25,7 +27,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     private long _admissionSequence;
 
     // The sequence through which the other master is known to have all writes. Volatile.
-    private long _confirmedSequence;
+    private long _confirmedSequence = Unknown;
     private string? _confirmedBy; // the name of that master
 
     private string? _dropReason; // set while the secondary is being dropped
@@ -62,8 +64,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
 
     /// <summary>
-    /// The number of writes in the log that the other master has not confirmed; null if there is no other master. A
-    /// new learner has confirmed none until its full sync ends. Thread-safe.
+    /// The number of writes in the log that the other master has not confirmed; null if there is no other master, or
+    /// if it is a learner that has not ended its full sync. Thread-safe.
     /// </summary>
     public long? Lag
     {
@@ -71,7 +73,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         {
             // The end of the log is read first, so that newer writes do not count.
             long end = context.State.Last.Sequence;
-            return View.Other is null ? null : Math.Max(0, end - Volatile.Read(ref _confirmedSequence));
+            long confirmed = Volatile.Read(ref _confirmedSequence);
+            return confirmed == Unknown ? null : Math.Max(0, end - confirmed);
         }
     }
 
@@ -93,7 +96,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         {
             // A master in sync has all committed writes. A master that was just dropped keeps its number.
             _confirmedBy = view.Other?.Name;
-            Volatile.Write(ref _confirmedSequence, view.OtherInSync ? context.State.Applied.Sequence : 0);
+            Volatile.Write(ref _confirmedSequence, view.OtherInSync ? context.State.Applied.Sequence : Unknown);
         }
 
         TransitionTo(ReplicaState.None);
@@ -177,6 +180,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
 
         KeepTombstonesAfter = state.Applied.Sequence;
+        Volatile.Write(ref _confirmedSequence, Unknown);
         return SyncKind.Full;
     }
 
@@ -262,7 +266,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     public void OnProgress(FreshnessTimestamp sentAt)
     {
         roleManager.ReadLease.Extend(View, sentAt);
-        Volatile.Write(ref _confirmedSequence, Math.Max(_confirmedSequence, _link?.AcknowledgedSequence ?? 0));
+        Volatile.Write(ref _confirmedSequence, Math.Max(_confirmedSequence, _link?.AcknowledgedSequence ?? Unknown));
         primary.Writes.Wake();
         AdmitIfCaughtUp();
     }
