@@ -231,7 +231,7 @@ phase_e() {
   writers "$window" 4 $((1 << 20)) >"$work/posts"
   wait "$posting"
   unsample
-  # Twice the default of Limits:MaxClientMemory, as docs/limits.md promises.
+  # Twice the default of Limits:MaxClientMemory, as docs/reference/limits.md promises.
   row "$streams streams and posts of 1 MiB: memory of the primary up by" $(($(cat "$work/streamed.silo-$leader") - start)) '<=' 512 MiB
   row "posts of 1 MiB that failed" "$(failed_writes posts)" '<=' 0
   row "changes of the epoch" $(($(epoch) - before)) '<=' 0

@@ -98,8 +98,8 @@ page diststore-gateway 8 "the HTTP API of a Diststore cluster, from outside of i
 
 doc=usr/share/doc/diststore
 "$root/packaging/notices.sh" "$published" | zipped "$doc/THIRD-PARTY-NOTICES.gz"
-zipped "$doc/settings.md.gz" <"$root/docs/settings.md"
-put "$doc/examples/diststore.json" <"$root/docs/settings.example.json"
+zipped "$doc/settings.md.gz" <"$root/docs/reference/settings.md"
+put "$doc/examples/diststore.json" <"$root/docs/reference/settings.example.json"
 zipped "$doc/CHANGELOG.md.gz" <"$root/CHANGELOG.md"
 filled copyright "COPYRIGHT=$(grep '^Copyright' "$root/LICENSE" | sed 's/ (c)//; s/^Copyright/Copyright:/')" \
   "LICENSE=$(sed -e '1,/^Copyright/d' -e 's/^$/./' -e 's/^/ /' "$root/LICENSE" | sed '1d')" | put "$doc/copyright"

@@ -9,7 +9,7 @@ using Diststore.Redis.Types;
 
 namespace Diststore.Redis;
 
-/// <summary>The commands that the engine evaluates. <c>docs/redis.md</c> lists them.</summary>
+/// <summary>The commands that the engine evaluates. <c>docs/reference/redis.md</c> lists them.</summary>
 internal static class DataCommands
 {
     /// <summary>Clients decide by this version which commands they can use.</summary>

@@ -13,7 +13,7 @@ internal sealed class TokenFileFolder : IDisposable
 
     public string File => _folder["tokens"];
 
-    /// <summary>A line as docs/operations.md has one made.</summary>
+    /// <summary>A line as docs/reference/operations.md has one made.</summary>
     public static string Line(string name, string role, string token) =>
         $"{name} {role} {Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(token)))}";
 

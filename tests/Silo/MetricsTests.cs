@@ -84,7 +84,7 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
             Assert.Equal(0, Value(shown, "diststore_cache_size_bytes", node));
         }
 
-        string described = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/telemetry.md"));
+        string described = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/reference/telemetry.md"));
         Assert.Subset(NamesIn(described), NamesIn(shown));
     }
 

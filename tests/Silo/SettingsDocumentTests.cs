@@ -10,7 +10,7 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Silo.Tests;
 
-/// <summary>Makes the table of docs/settings.md and the example file from the options and their XML comments.</summary>
+/// <summary>Makes the table of docs/reference/settings.md and the example file from the options and their XML comments.</summary>
 [Collection("environment")] // shared by the process
 public sealed class SettingsDocumentTests
 {
@@ -19,7 +19,12 @@ public sealed class SettingsDocumentTests
 
     private static readonly Setting[] Node = SettingsOf(new SiloSettings());
     private static readonly Setting[] Gateway = SettingsOf(new GatewaySettings());
-    private static readonly string Example = Path.Combine(Programs.Root(), "docs", "settings.example.json");
+    private static readonly string Example = Path.Combine(
+        Programs.Root(),
+        "docs",
+        "reference",
+        "settings.example.json"
+    );
 
     [Fact]
     public void The_documentation_lists_every_setting()
@@ -34,7 +39,7 @@ public sealed class SettingsDocumentTests
             table.Append($"| `{setting.Name}` | {setting.Default} | {gateway} | {takes} | {setting.Purpose} |\n");
         }
 
-        string file = Path.Combine(Programs.Root(), "docs", "settings.md");
+        string file = Path.Combine(Programs.Root(), "docs", "reference", "settings.md");
         Compare(file, Regex.Replace(File.ReadAllText(file), @"(?m)(^\| `.*\n)+", _ => table.ToString()));
     }
 

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Silo.Tests;
 
-/// <summary>Compares docs/telemetry.md with the code.</summary>
+/// <summary>Compares docs/reference/telemetry.md with the code.</summary>
 public sealed partial class TelemetryDocumentTests
 {
     // If set, the test writes the list of events instead of comparing it.
@@ -18,7 +18,7 @@ public sealed partial class TelemetryDocumentTests
         | BindingFlags.Public
         | BindingFlags.NonPublic;
 
-    private static readonly string Document = Path.Combine(Programs.Root(), "docs", "telemetry.md");
+    private static readonly string Document = Path.Combine(Programs.Root(), "docs", "reference", "telemetry.md");
 
     [Fact]
     public void All_warnings_and_errors_are_listed()

@@ -34,7 +34,7 @@ internal static class ClusterText
             string.Join("  ", row.Select((cell, column) => cell.PadRight(widths[column]))).TrimEnd();
     }
 
-    /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
+    /// <summary>Returns tab-separated lines with the columns that docs/reference/cli.md lists.</summary>
     public static string Plain(ClusterState state)
     {
         var gateways = state.Gateways.Select(static gateway => string.Join('\t', [.. Cells(gateway, none: ""), ""]));

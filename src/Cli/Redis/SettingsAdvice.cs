@@ -5,7 +5,7 @@ internal static class SettingsAdvice
 {
     public const string KeyEventsSetting = "notify-keyspace-events";
 
-    // The flags that a node takes, from docs/redis.md.
+    // The flags that a node takes, from docs/reference/redis.md.
     private const string KnownFlags = "AKEg$lshzxet";
 
     /// <summary>Describes the flags of keyspace events, which are null if the source does not tell them.</summary>

@@ -14,7 +14,7 @@ internal enum ValueKind : byte
     Stream,
 }
 
-/// <summary>The format of the values that are no strings (<c>docs/formats.md</c>).</summary>
+/// <summary>The format of the values that are no strings (<c>docs/design/formats.md</c>).</summary>
 internal static class CollectionValues
 {
     /// <summary>The length of the hash code in front of a field, in the key of an item.</summary>

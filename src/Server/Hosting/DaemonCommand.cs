@@ -14,7 +14,7 @@ public abstract class DaemonCommand : Command
     private const string SettingsHelp = """
         Settings come from appsettings.json, the file of --config, the environment
         (Diststore__Http__Port=8181) and additional arguments (--Diststore:Http:Port=8181).
-        Later ones override earlier ones. docs/settings.md lists all settings.
+        Later ones override earlier ones. docs/reference/settings.md lists all settings.
         The Debian package has that file in /usr/share/doc/diststore.
         """;
 

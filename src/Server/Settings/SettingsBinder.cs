@@ -102,11 +102,11 @@ internal static class SettingsBinder
             return $"It takes a whole number from {range.Minimum} to {range.Maximum}.";
         }
 
-        return "See docs/settings.md.";
+        return "See docs/reference/settings.md.";
     }
 
     private static ConfigurationException Unknown(string name) =>
-        new($"There is no setting Diststore:{name}. See docs/settings.md.");
+        new($"There is no setting Diststore:{name}. See docs/reference/settings.md.");
 
     private static ConfigurationException Invalid(string name, string? reason) =>
         new($"Diststore:{name} is invalid. {reason}");

@@ -46,7 +46,7 @@ public sealed partial class DocumentationTests
         }
 
         Assert.True(wrong.Count == 0, string.Join('\n', wrong));
-        foreach (string file in (string[])["README.md", "docs/cli.md", "docs/operations.md"])
+        foreach (string file in (string[])["README.md", "docs/reference/cli.md", "docs/reference/operations.md"])
         {
             Assert.Contains(lines, line => line.Place.StartsWith($"{file}:", StringComparison.Ordinal));
         }

@@ -12,7 +12,13 @@ namespace Diststore.Client.Tests.Cli;
 /// <param name="Shown">The documented output, or an empty string.</param>
 internal sealed partial record DocumentedLine(string Place, string Text, string Shown)
 {
-    private static readonly string[] Files = ["README.md", "docs/cli.md", "docs/operations.md", "docs/http-api.md"];
+    private static readonly string[] Files =
+    [
+        "README.md",
+        "docs/reference/cli.md",
+        "docs/reference/operations.md",
+        "docs/reference/http-api.md",
+    ];
 
     public override string ToString() => $"{Place}: {Text}";
 

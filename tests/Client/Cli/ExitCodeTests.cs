@@ -7,7 +7,7 @@ using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests.Cli;
 
-/// <summary>The exit codes of docs/cli.md, with a real process, pipes, disks and signals.</summary>
+/// <summary>The exit codes of docs/reference/cli.md, with a real process, pipes, disks and signals.</summary>
 public sealed class ExitCodeTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);

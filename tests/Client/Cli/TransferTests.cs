@@ -116,7 +116,9 @@ public sealed class TransferTests : IAsyncLifetime
         CliRun toOutput = await CliRun.OfAsync(_from, "export");
 
         Assert.Equal((5, 5), (toFile.Code, toOutput.Code));
-        Assert.All([toFile, toOutput], static run => Assert.Matches("skipped 2 Redis collections, such as 'inline'", run.Error));
+        Assert.All([toFile, toOutput], static run =>
+            Assert.Matches("skipped 2 Redis collections, such as 'inline'", run.Error)
+        );
         Assert.Equal(toOutput.Output, await File.ReadAllTextAsync(Export));
         Assert.Equal(0, (await CliRun.OfAsync(_to, "import", Export)).Code);
         Assert.Equal(["plain"], _to.Store.Replicated.Keys);

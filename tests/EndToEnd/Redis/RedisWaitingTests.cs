@@ -107,7 +107,7 @@ public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
 
         output.WriteLine($"{firstTime.TotalSeconds:F1} s; from {before} MiB to {peak} MiB");
         Assert.All(replies, static reply => Assert.Matches("^-(LOADING|UNKNOWN) ", reply));
-        Assert.InRange(peak - before, 0, 300); // see docs/limits.md
+        Assert.InRange(peak - before, 0, 300); // see docs/reference/limits.md
         Wire later = (await ConnectAsync(server, count: 1))[0];
         clock.Restart();
         foreach (string command in new[] { "SET k 1", "GET k", "EVAL return(1) 0", "PUBLISH c m", "PING" })

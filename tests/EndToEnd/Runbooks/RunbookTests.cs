@@ -10,11 +10,14 @@ namespace Diststore.EndToEnd.Tests.Runbooks;
 /// </summary>
 public sealed partial class RunbookTests
 {
+    // This page of docs/guides runs on the same machines.
+    private const string Guide = "move-from-redis";
+
     // In the order of the run. The last pages leave fewer nodes.
     private static readonly string[] Pages =
     [
         "first-cluster",
-        "move-from-redis",
+        Guide,
         "grow",
         "connect-programs",
         "replace-a-dead-machine",
@@ -47,7 +50,10 @@ public sealed partial class RunbookTests
         IEnumerable<string> pages = Directory
             .EnumerateFiles(Folder, "*.md")
             .Select(static file => Path.GetFileNameWithoutExtension(file));
-        Assert.Equal(Pages.Order(StringComparer.Ordinal), pages.Except(WithoutCommands).Order(StringComparer.Ordinal));
+        Assert.Equal(
+            Pages.Order(StringComparer.Ordinal),
+            pages.Append(Guide).Except(WithoutCommands).Order(StringComparer.Ordinal)
+        );
         Assert.All(Pages, static page => Assert.NotEmpty(Block.Of(page)));
     }
 
@@ -114,13 +120,14 @@ public sealed partial class RunbookTests
     {
         public static Block[] Of(string page)
         {
-            string text = File.ReadAllText(Path.Combine(Folder, $"{page}.md"));
+            string file = page == Guide ? $"docs/guides/{page}.md" : $"docs/runbooks/{page}.md";
+            string text = File.ReadAllText(Path.Combine(Programs.Root(), file));
             var blocks = Fences()
                 .Matches(text)
                 .Select(match =>
                 {
                     string indent = match.Groups["indent"].Value;
-                    string place = $"docs/runbooks/{page}.md:{text.AsSpan(0, match.Index).Count('\n') + 1}";
+                    string place = $"{file}:{text.AsSpan(0, match.Index).Count('\n') + 1}";
                     string commands = match
                         .Groups["commands"]
                         .Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];

@@ -28,7 +28,7 @@ public sealed class NoiseTests(ITestOutputHelper output)
     /// <summary>The time after which the server must be waiting for the rest of a body.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
-    /// <summary>The statuses that docs/http-api.md names; 500 is not among them.</summary>
+    /// <summary>The statuses that docs/reference/http-api.md names; 500 is not among them.</summary>
     private static readonly int[] Documented =
     [
         200,

@@ -17,7 +17,7 @@ public static class LengthIndex
     /// <summary>Shorter collections are left out. Otherwise most writes to an idle queue would change the index.</summary>
     public const int MinLength = 32;
 
-    /// <summary>The types that can be queues: list, sorted set and stream (<c>docs/formats.md</c>).</summary>
+    /// <summary>The types that can be queues: list, sorted set and stream (<c>docs/design/formats.md</c>).</summary>
     public static ReadOnlySpan<byte> Types => [2, 4, 5];
 
     /// <summary>Returns the place of a value with this type and length.</summary>
