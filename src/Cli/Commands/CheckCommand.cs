@@ -25,13 +25,14 @@ internal sealed class CheckCommand : CliCommand
     private readonly Option<string?> _nodes = new("--nodes")
     {
         Description =
-            "Expected number of live nodes, or their names with commas. Without it, only lost masters are missed.",
+            "Expected number of live nodes, or their names with commas. "
+            + "Without it, the check can miss a node that an operator has stopped.",
         HelpName = "N|NAMES",
     };
 
     private readonly Option<int> _gateways = new("--gateways")
     {
-        Description = "Expected number of gateways. Without it, a lost gateway is only an event.",
+        Description = "Expected number of gateways. Without it, the check does not report a lost gateway.",
         HelpName = "N",
     };
 

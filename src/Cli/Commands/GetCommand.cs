@@ -14,7 +14,7 @@ internal sealed class GetCommand : ClusterCommand
     private readonly DatabaseOption _database = new();
     private readonly Option<bool> _strong = new("--strong")
     {
-        Description = "Show every write that was acknowledged before.",
+        Description = "Read the newest value. Without it, the value can be up to a second old by default.",
     };
 
     public GetCommand(SharedOptions shared)

@@ -11,7 +11,7 @@ internal sealed class IncrCommand : ClusterCommand
     private readonly DatabaseOption _database = new();
     private readonly Argument<long> _by = new("by")
     {
-        Description = "The number to add. Use a negative one to subtract. Default: 1.",
+        Description = "The number to add. Use a negative one to subtract.",
         HelpName = "BY",
         Arity = ArgumentArity.ZeroOrOne,
         DefaultValueFactory = static _ => 1,

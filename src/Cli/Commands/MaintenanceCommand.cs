@@ -23,7 +23,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
     public MaintenanceCommand(SharedOptions shared)
         : base(
             "maintenance",
-            "Reserve the role of a master while it is stopped. It then syncs only the changes that it missed.",
+            "Keep a master from being replaced during a planned stop. It then copies only the changes it missed.",
             shared,
             "diststore maintenance a --for 10m",
             "diststore maintenance a --end"

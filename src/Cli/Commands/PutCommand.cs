@@ -46,7 +46,7 @@ internal sealed class PutCommand : ClusterCommand
     public PutCommand(SharedOptions shared)
         : base(
             "put",
-            "Store a value and print its version once all masters in sync have it.",
+            "Store a value, wait until it is on disk, and print its version.",
             shared,
             "diststore put greeting hello",
             "diststore put images/logo.png --file logo.png --content-type image/png",

@@ -10,7 +10,7 @@ internal sealed class StepDownCommand : ClusterCommand
 {
     private readonly Argument<string?> _node = new("node")
     {
-        Description = "The master's name. Default: the node at the only address.",
+        Description = "The master's name. Default: the node at --url, if that is a single address.",
         HelpName = "NODE",
         Arity = ArgumentArity.ZeroOrOne,
     };

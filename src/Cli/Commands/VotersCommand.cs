@@ -26,7 +26,7 @@ internal sealed class VotersCommand : CliCommand
     public VotersCommand(SharedOptions shared)
         : base(
             "voters",
-            "Show or replace the nodes that keep the membership and the masters' view. Exit code 1: one is lost.",
+            "Show or change the voters: the nodes whose majority a failover needs. Exit code 1: a voter is lost.",
             shared,
             "diststore voters",
             "diststore voters replace 10.0.0.13 10.0.0.14"

@@ -27,6 +27,7 @@ internal static class ArgumentBytes
             return null;
         }
 
-        return "an argument is not valid UTF-8; pass binary values by file or standard input";
+        return "an argument is not valid UTF-8; for a binary key, use a Redis client; "
+            + "for a binary value, use --file or standard input";
     }
 }

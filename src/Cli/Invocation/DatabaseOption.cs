@@ -11,7 +11,7 @@ internal sealed class DatabaseOption : Option<string?>
     public DatabaseOption()
         : base("--db")
     {
-        Description = "Use the keys of this Redis database.";
+        Description = "Use the keys of this Redis database. For 1 to 15, this puts redis/N/ before each key.";
         HelpName = "0-15";
         AcceptOnlyFromAmong([.. Enumerable.Range(0, 16).Select(static database => $"{database}")]);
     }

@@ -22,7 +22,8 @@ internal static class Keys
         if (bytes is 0 or > MaxBytes)
         {
             throw new ArgumentException(
-                $"The key must be 1 to {MaxBytes} bytes of UTF-8, but has {bytes}.",
+                $"The key must be 1 to {MaxBytes} bytes of UTF-8, including any prefix redis/N/ of a Redis database, "
+                    + $"but has {bytes}.",
                 nameof(key)
             );
         }

@@ -30,7 +30,7 @@ public abstract class DaemonCommand : Command
         TreatUnmatchedTokensAsErrors = false;
         Options.Add(new HelpOption());
         Options.Add(new VersionOption { Action = new VersionAction(name) });
-        WhereOption = AddFlag("--where", "Print the name and the URL.");
+        WhereOption = AddFlag("--where", "Print the name and the URL that the settings give this process, and exit.");
         _configOption = AddOption("--config", "FILE", "Read settings from a JSON file.");
         AddShortForm("--name", "NAME", "Node:Name");
         AddShortForm("--address", "ADDRESS", "Node:Address");

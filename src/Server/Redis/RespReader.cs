@@ -234,8 +234,9 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         {
             Skip(
                 new Failure(
-                    $"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), "
-                        + $"and all arguments about {MaxCommandBytes}"
+                    $"ERR the command is too large: one argument has {length} bytes, "
+                        + $"and a value may have {maxValueBytes} (Limits:MaxValueBytes); "
+                        + $"all arguments up to it take {commandBytes} bytes, and may take {MaxCommandBytes}"
                 )
             );
         }

@@ -66,7 +66,11 @@ internal sealed class SiloCommand : DaemonCommand
     private readonly Dictionary<OfflineAction, Option> _operationOptions;
 
     public SiloCommand()
-        : base("diststored", "Runs one node of a cluster. For an operation, add its option to the node's command.")
+        : base(
+            "diststored",
+            "Runs one node of a cluster. With an option such as --restore, it does only that task, and exits.\n"
+                + "Give it the node's usual settings in that case too."
+        )
     {
         AddShortForm("--data", "DIRECTORY", "Data:Path");
         _nodesOption = AddOption(
@@ -84,7 +88,7 @@ internal sealed class SiloCommand : DaemonCommand
             [OfflineAction.Voters] = AddOption(
                 "--voters",
                 "REQUEST",
-                "Ask the voters: show, new, add HOST..., remove HOST..., replace HOST HOST."
+                "Show or change the voters: show, new, add HOST..., remove HOST..., replace OLD NEW."
             ),
             [OfflineAction.Forget] = AddOption("--forget", "NODE", "Stop reporting a node that will not come back."),
         };

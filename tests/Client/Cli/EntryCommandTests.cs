@@ -204,7 +204,11 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [Fact]
     public async Task A_key_is_not_empty() =>
         Assert.Equal(
-            (2, "diststore: the key must be 1 to 8192 bytes of UTF-8, but has 0\n"),
+            (
+                2,
+                "diststore: the key must be 1 to 8192 bytes of UTF-8, including any prefix redis/N/ of a Redis "
+                    + "database, but has 0\n"
+            ),
             Failed(await CliRun.OfAsync(_server, "put", "", "v"))
         );
 

@@ -133,12 +133,13 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         output.WriteLine($"{kills} kills: {site}");
     }
 
-    // The fault lasts until the next primary has acknowledged writes. Returns when all clients write again.
     [Fact]
     public async Task The_documented_fencing_token_and_its_lock_survive_a_failover()
     {
-        string guide = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "docs/is-it-for-you.md"));
-        string script = Wire.Quote(guide.Split("redis-cli EVAL \"")[1].Split('"')[0]);
+        string guide = await File.ReadAllTextAsync(
+            Path.Combine(Programs.Root(), "docs/guides/sessions-caches-locks.md")
+        );
+        string script = Wire.Quote(guide.Split("TAKE=\"")[1].Split('"')[0]);
         int port = Ports.Free(1, [IPAddress.Any])[0];
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={port}");
@@ -155,6 +156,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         Assert.Equal(["$-1", ":1", ":2"], await bob.SendAsync(Take("bob"), "PEXPIRE lock 0", Take("bob")));
     }
 
+    // The fault lasts until the next primary has acknowledged writes. Returns when all clients write again.
     private async Task HarmPrimaryAsync(
         ProcessCluster cluster,
         bool kills,

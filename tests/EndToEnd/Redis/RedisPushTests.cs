@@ -19,7 +19,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     // Each key changes less often than the bound. Otherwise its next change would hide a lost invalidation.
     private const int WritesPerSecond = 5;
     private static readonly string[] Keys = [.. Enumerable.Range(0, 20).Select(static number => $"near:{number}")];
-    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(2); // of docs/reference/redis.md
+    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(2); // of docs/guides/sessions-caches-locks.md
 
     private ProcessCluster Cluster => servers.Cluster;
 

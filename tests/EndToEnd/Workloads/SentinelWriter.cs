@@ -5,7 +5,8 @@ namespace Diststore.EndToEnd.Tests.Workloads;
 
 /// <summary>
 /// A program that writes through Sentinel with StackExchange.Redis until it is killed, and prints the time of each
-/// write. It is a process so that it can run in a network namespace. The options are those of <c>docs/reference/redis.md</c>.
+/// write. It is a process so that it can run in a network namespace. The options are those of
+/// <c>docs/guides/failover.md</c>.
 /// </summary>
 internal static class SentinelWriter
 {

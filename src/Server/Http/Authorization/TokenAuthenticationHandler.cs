@@ -34,7 +34,7 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
             new ApiProblem(
                 StatusCodes.Status401Unauthorized,
                 ProblemType.Unauthorized,
-                "this needs Authorization: Bearer with a valid access token"
+                "the access token is missing or unknown; send a valid one in the header Authorization: Bearer TOKEN"
             )
         );
 

@@ -6,7 +6,10 @@ namespace Diststore.Server.Settings.Sections;
 /// <summary>The section <c>Limits</c>.</summary>
 public sealed record LimitsOptions
 {
-    /// <summary>The largest value. Use the same limit on all nodes and gateways.</summary>
+    /// <summary>
+    /// The largest value; use the same limit on all nodes and gateways. A job or another reply of a Redis write above
+    /// 8 MiB holds up all writes for a moment.
+    /// </summary>
     [Range(typeof(ByteSize), "1", "64 MiB")] // one message carries an entire value
     public ByteSize MaxValueBytes { get; set; } = ByteSize.FromMiB(4);
 

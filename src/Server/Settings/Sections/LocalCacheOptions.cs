@@ -6,7 +6,9 @@ namespace Diststore.Server.Settings.Sections;
 /// <summary>The section <c>LocalCache</c>.</summary>
 public sealed record LocalCacheOptions
 {
-    /// <summary>Memory for the local cache.</summary>
+    /// <summary>
+    /// Memory for the local cache: the copies of keys that this process keeps to answer reads itself.
+    /// </summary>
     /// <value>1 MiB to 1024 GiB</value>
     [Range(typeof(ByteSize), "0", "1024 GiB")]
     public ByteSize MaxBytes { get; set; } = ByteSize.FromMiB(256);

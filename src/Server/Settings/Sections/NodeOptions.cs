@@ -6,7 +6,7 @@ namespace Diststore.Server.Settings.Sections;
 /// <summary>The section <c>Node</c>.</summary>
 public sealed record NodeOptions
 {
-    /// <summary>The address for HTTP, for the silo and for datagrams.</summary>
+    /// <summary>The address on which this process listens, for clients and for other nodes.</summary>
     /// <value>the IPv4 address of this machine that other nodes can reach</value>
     public string Address { get; set; } = "127.0.0.1";
 

@@ -22,7 +22,8 @@ internal sealed record DataOptions
     public ByteSize LocalMaxBytes { get; set; } = ByteSize.FromMiB(64);
 
     /// <summary>
-    /// Cache for data on disk. A master needs a further quarter for write buffers, and more: bench/README.md.
+    /// Memory for caching the data on disk. A master needs a further quarter for write buffers, and more besides: see
+    /// docs/guides/sizing.md.
     /// </summary>
     [Range(typeof(ByteSize), "1 MiB", "1024 GiB")]
     public ByteSize CacheBytes { get; set; } = ByteSize.FromMiB(256);

@@ -11,12 +11,17 @@ internal sealed record MastersOptions
     /// </summary>
     public bool Eligible { get; set; } = true;
 
-    /// <summary>With 2, writes are refused while only one master is in sync.</summary>
+    /// <summary>
+    /// With 2, writes are refused while only one master is in sync, so that no write is on one disk only.
+    /// </summary>
     /// <value>1 or 2</value>
     [Range(1, 2)]
     public int MinInSync { get; set; } = 1;
 
-    /// <summary>Time to keep tombstones, for watchers of changes and for a master that comes back.</summary>
+    /// <summary>
+    /// Time for which deleted keys are remembered. After a longer absence, a watcher of changes must start over, and a
+    /// master must copy all data.
+    /// </summary>
     [Range(typeof(Duration), "00:00:01", "366.00:00:00")]
     public Duration TombstoneRetention { get; set; } = new(TimeSpan.FromHours(1));
 

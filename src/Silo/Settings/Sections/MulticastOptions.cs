@@ -6,7 +6,9 @@ namespace Diststore.Silo.Settings.Sections;
 /// <summary>The section <c>Multicast</c>.</summary>
 internal sealed record MulticastOptions
 {
-    /// <summary>If false, queries and invalidations go to each node by unicast.</summary>
+    /// <summary>
+    /// If false, a node uses unicast to ask the others for a key, and to tell them that a key has changed.
+    /// </summary>
     public bool Enabled { get; set; } = true;
 
     /// <summary>The multicast group of the nodes.</summary>
@@ -18,7 +20,9 @@ internal sealed record MulticastOptions
     [Range(1, IPEndPoint.MaxPort)]
     public int Port { get; set; } = 4983;
 
-    /// <summary>Time to wait for answers to a who-has query before asking the primary.</summary>
+    /// <summary>
+    /// Time for which a node that lacks a key waits for other nodes to offer it. Then it asks the primary.
+    /// </summary>
     [Range(1, 10_000)]
     public int TimeoutMilliseconds { get; set; } = 100;
 }

@@ -10,8 +10,8 @@ namespace Diststore.Silo.Settings.Sections;
 internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
 {
     /// <summary>
-    /// The nodes that keep the membership and the masters' view, the same list everywhere. If the list is empty, this
-    /// process forms a cluster on its own.
+    /// The voters, which record the members and the masters; use the same list on every node. If the list is empty,
+    /// this process forms a cluster on its own.
     /// </summary>
     /// <value>1, 3 or 5 nodes with commas between them, each as host or host:port</value>
     public CommaList Join { get; set; } = [];

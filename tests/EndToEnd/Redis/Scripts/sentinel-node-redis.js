@@ -1,5 +1,5 @@
 // Writes through Sentinel with node-redis until it is killed, and prints the time of each write.
-// Arguments: access token, port, hosts. The options are those of docs/reference/redis.md.
+// Arguments: access token, port, hosts. The options are those of docs/guides/failover.md.
 import { setTimeout } from 'node:timers/promises';
 import { createSentinel } from 'redis';
 

@@ -1,6 +1,6 @@
 """Writes through Sentinel with redis-py until it is killed, and prints the time of each write.
 
-Arguments: token, port, hosts. The options are those of docs/reference/redis.md.
+Arguments: token, port, hosts. The options are those of docs/guides/failover.md.
 """
 
 import sys

@@ -1,5 +1,5 @@
 # A worker of Sidekiq that also enqueues jobs through Sentinel until it is killed. Each job prints its time.
-# The variable ARGUMENTS has the access token, the port and the hosts. The options are those of docs/reference/redis.md.
+# The variable ARGUMENTS has the access token, the port and the hosts. The options are those of docs/guides/failover.md.
 password, port, *hosts = ENV.fetch("ARGUMENTS").split
 sentinels = hosts.map { |host| { host: host, port: port.to_i, password: password } }
 
