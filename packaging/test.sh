@@ -77,6 +77,20 @@ for process in "$source" "$gateway" "$daemon"; do
   wait "$process" || fail "a process of the archive's test exited with $?"
 done
 
+step "the archive runs the tour of the README"
+# In a block "sh", each line is a command. In a block "console", the commands begin with a prompt, and the rest is output.
+tour() { sed -n '/^### A tour/,/^## /p' "$folder/../README.md" | awk "/^\`\`\`/ { block = \$0; next } $1"; }
+any_node() { sed -E 's/node-[0-9]/NODE/; s/\r$//'; }
+"${as_guest[@]}" diststored --nodes 3 --data tour >"$work/tour.log" 2>&1 &
+daemon=$!
+until_ok 60 "the archive's three nodes" grep -q Ctrl-C "$work/tour.log"
+commands=$(tour 'block == "```sh" || sub(/^\$ /, "")')
+# redis-cli prints quotes only to a terminal.
+printed=$("${beside[@]}" timeout 2m bash -c "${commands//redis-cli/redis-cli --no-raw}" 2>"$work/tour-errors.log")
+diff <(tour 'block == "```console" && !/^\$ /' | any_node) <(any_node <<<"$printed") || fail "the tour prints something else"
+kill -TERM "$daemon"
+wait "$daemon" || fail "the archive's three nodes exited with $?"
+
 step "a single machine: it serves requests after the installation"
 machine lone
 files_of lone >"$work/files"

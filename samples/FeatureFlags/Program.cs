@@ -5,7 +5,12 @@ const string Prefix = "flags/";
 
 string[] nodes = Environment.GetEnvironmentVariable("DISTSTORE_URL")?.Split(',')
     ?? ["http://127.0.0.1:8181", "http://127.0.0.1:8182"];
-using var client = new DiststoreClient(nodes);
+var options = new DiststoreClientOptions
+{
+    Addresses = [.. nodes.Select(node => new Uri(node))],
+    Token = Environment.GetEnvironmentVariable("Diststore__Token"), // only if the cluster requires one
+};
+using var client = new DiststoreClient(options);
 
 var flags = new SortedDictionary<string, string>(StringComparer.Ordinal);
 bool isComplete = false;

@@ -67,7 +67,7 @@ static async Task StartAsync(WebApplication app, GatewaySettings settings)
     {
         const string SettingNames =
             "Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port";
-        throw new ConfigurationException($"cannot listen on {settings.Url} ({SettingNames}): {exception.Message}");
+        throw new ConfigurationException($"cannot listen: {exception.Message} Check {SettingNames}.");
     }
 }
 

@@ -7,7 +7,16 @@ namespace Diststore.Server.Tests;
 public sealed partial class LinkTests
 {
     private static readonly string Root = Programs.Root();
-    private static readonly string[] IgnoredFolders = ["bin", "obj", "node_modules", "artifacts", "data", "TestResults", ".git"];
+    private static readonly string[] IgnoredFolders =
+    [
+        "bin",
+        "obj",
+        "node_modules",
+        "artifacts",
+        "data",
+        "TestResults",
+        ".git",
+    ];
 
     [Fact]
     public void Every_link_leads_to_a_file_and_to_a_heading()
@@ -42,7 +51,11 @@ public sealed partial class LinkTests
     public void The_index_lists_every_page()
     {
         string index = Path.Combine(Root, "docs", "README.md");
-        IEnumerable<string> pages = Directory.EnumerateFiles(Path.Combine(Root, "docs"), "*.md", SearchOption.AllDirectories);
+        IEnumerable<string> pages = Directory.EnumerateFiles(
+            Path.Combine(Root, "docs"),
+            "*.md",
+            SearchOption.AllDirectories
+        );
 
         Assert.Empty(pages.Except([index, .. LinksOf(index)]));
     }
@@ -60,7 +73,9 @@ public sealed partial class LinkTests
             .Matches(ReadWithoutCode(page))
             .Select(static match => match.Groups[1].Value)
             .Where(static target => !target.Contains(':'))
-            .Select(target => target[0] == '#' ? page + target : Path.GetFullPath(target, Path.GetDirectoryName(page)!));
+            .Select(target =>
+                target[0] == '#' ? page + target : Path.GetFullPath(target, Path.GetDirectoryName(page)!)
+            );
 
     private static bool Exists(string link) =>
         link.Split('#') switch
@@ -73,7 +88,9 @@ public sealed partial class LinkTests
     private static IEnumerable<string> AnchorsOf(string page) =>
         Heading()
             .Matches(ReadWithoutCode(page))
-            .Select(static match => Punctuation().Replace(match.Groups[1].Value, "").Replace(' ', '-').ToLowerInvariant());
+            .Select(static match =>
+                Punctuation().Replace(match.Groups[1].Value, "").Replace(' ', '-').ToLowerInvariant()
+            );
 
     private static string ReadWithoutCode(string page) => CodeBlock().Replace(File.ReadAllText(page), "");
 

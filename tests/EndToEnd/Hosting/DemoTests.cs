@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Text;
 using System.Text.RegularExpressions;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
@@ -11,7 +10,6 @@ namespace Diststore.EndToEnd.Tests.Hosting;
 public sealed partial class DemoTests
 {
     private const string Token = "secret";
-    private const int MaxNodes = 4;
 
     [SkippableTheory]
     [InlineData]
@@ -20,8 +18,8 @@ public sealed partial class DemoTests
     {
         Skip.IfNot(Programs.Find("curl") is not null, "curl is not installed");
         using var directory = new TempDirectory();
-        int port = FreePorts();
-        using ChildProcess demo = Start(directory, port, nodes: 3, arguments);
+        int port = Demo.FreePorts();
+        using ChildProcess demo = Demo.Start(directory, port, nodes: 3, arguments);
 
         string[] lines = await Eventually.GetAsync<string[]>(
             () =>
@@ -62,11 +60,11 @@ public sealed partial class DemoTests
     {
         using var directory = new TempDirectory();
         using var http = new HttpClient();
-        int port = FreePorts();
+        int port = Demo.FreePorts();
         foreach ((int before, int nodes) in ((int[])[4, 2, 1, 3]).Index())
         {
-            using ChildProcess demo = Start(directory, port, nodes);
-            await WaitForBannerAsync(demo);
+            using ChildProcess demo = Demo.Start(directory, port, nodes);
+            await Demo.WaitForBannerAsync(demo);
 
             // The node of the first write becomes the primary.
             string? count = null;
@@ -99,78 +97,26 @@ public sealed partial class DemoTests
             "curl or redis-cli is not installed"
         );
         using var directory = new TempDirectory();
-        int port = FreePorts();
+        int port = Demo.FreePorts();
         int redisPort = Ports.Free(3, [IPAddress.Loopback])[0];
-        using ChildProcess demo = Start(directory, port, nodes: 3, $"--Diststore:Redis:Port={redisPort}");
-        await WaitForBannerAsync(demo);
+        using ChildProcess demo = Demo.Start(directory, port, nodes: 3, $"--Diststore:Redis:Port={redisPort}");
+        await Demo.WaitForBannerAsync(demo);
         foreach ((int index, int node) in nodesOfLocalKeys.Index())
         {
             string post = $"curl -s -d key=own-{index} -d value=1 http://127.0.0.1:{port + node - 1}/local";
             Assert.Equal((0, "stored\n"), await RunAsync(post, directory.Path));
         }
 
-        (string commands, string shown) = ReadTour();
-
-        // The two functions make the programs print as they do in a terminal.
-        string script = $$"""
-            curl() { command curl --no-progress-meter "$@"; }
-            redis-cli() { command redis-cli --no-raw "$@"; }
-            {{commands.Replace(":8181", $":{port}").Replace("-p 6381", $"-p {redisPort}")}}
-            """;
-        (_, string printed) = await ChildProcess.RunAsync(directory.Path, ["bash", "-c", script]);
-
-        Assert.Equal(NodeName().Replace(shown, "NODE"), NodeName().Replace(printed.ReplaceLineEndings(), "NODE"));
-        Assert.Contains($"\"primary\":\"{lastPrimary}\"", printed, StringComparison.Ordinal);
-    }
-
-    // A block "sh" has only commands. In a block "console", they begin with a prompt.
-    private static (string Commands, string Output) ReadTour()
-    {
-        string readme = File.ReadAllText(Path.Combine(Programs.Root(), "README.md"));
+        string readme = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "README.md"));
         string tour = readme.Split("\n### A tour\n")[1].Split("\n## ")[0];
-        var commands = new StringBuilder();
-        var output = new StringBuilder();
-        string fence = "```";
-        foreach (string line in tour.Split('\n'))
-        {
-            if (line.StartsWith("```", StringComparison.Ordinal))
-            {
-                fence = line;
-            }
-            else if (fence == "```sh" || line.StartsWith("$ ", StringComparison.Ordinal))
-            {
-                commands.AppendLine(line.TrimStart('$'));
-            }
-            else if (fence == "```console")
-            {
-                output.AppendLine(line);
-            }
-        }
-
-        return (commands.ToString(), output.ToString());
-    }
-
-    // Returns the first port. Each node takes the next one of three kinds, and all share one for multicast.
-    private static int FreePorts() => Ports.Free((3 * MaxNodes) + 1, [IPAddress.Loopback])[0];
-
-    private static ChildProcess Start(TempDirectory directory, int port, int nodes, params string[] arguments) =>
-        ChildProcess.Start(
-            directory.Path,
-            $"demo-{nodes}",
-            [
-                .. Programs.Silo,
-                "--nodes",
-                $"{nodes}",
-                $"--Diststore:Http:Port={port}",
-                $"--Diststore:Silo:Port={port + MaxNodes}",
-                $"--Diststore:Silo:GatewayPort={port + (2 * MaxNodes)}",
-                $"--Diststore:Multicast:Port={port + (3 * MaxNodes)}",
-                .. arguments,
-            ]
+        Transcript transcript = Transcript.Read(
+            tour.Replace(":8181", $":{port}").Replace("-p 6381", $"-p {redisPort}")
         );
 
-    private static Task WaitForBannerAsync(ChildProcess demo) =>
-        Eventually.TrueAsync(() => demo.Output.Contains("Ctrl-C", StringComparison.Ordinal), () => demo.Tail());
+        string printed = await transcript.RunAndCompareAsync(directory.Path);
+
+        Assert.Contains($"\"primary\":\"{lastPrimary}\"", printed, StringComparison.Ordinal);
+    }
 
     private static async Task<(int Exit, string Output)> RunAsync(string line, string directory)
     {
@@ -188,7 +134,4 @@ public sealed partial class DemoTests
 
     [GeneratedRegex(@"^\s*curl .*$", RegexOptions.Multiline)]
     private static partial Regex CurlLine();
-
-    [GeneratedRegex(@"node-\d")]
-    private static partial Regex NodeName();
 }

@@ -10,7 +10,7 @@ public sealed record NodeOptions
     /// <value>the IPv4 address of this machine that other nodes can reach</value>
     public string Address { get; set; } = "127.0.0.1";
 
-    /// <summary>If true, the ports for HTTP and Redis also listen on 127.0.0.1, for kubectl port-forward.</summary>
+    /// <summary>If true, the ports for HTTP and Redis also listen on 127.0.0.1, for programs on this machine.</summary>
     public bool ListenOnLoopback { get; set; }
 
     /// <summary>
