@@ -10,7 +10,9 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Silo.Tests;
 
-/// <summary>Makes the table of docs/reference/settings.md and the example file from the options and their XML comments.</summary>
+/// <summary>
+/// Makes the table of docs/reference/settings.md and the example file from the options and their XML comments.
+/// </summary>
 [Collection("environment")] // shared by the process
 public sealed class SettingsDocumentTests
 {

@@ -129,8 +129,9 @@ internal sealed class ExportCommand : ClusterCommand
         }
 
         Terminal.Report(
-            $"skipped {skippedCount:N0} Redis collections, such as '{EscapedText.Of(firstSkipped)}'. An export holds only "
-                + "strings; use 'diststore backup', or 'diststore import redis://... --to redis://...' for a copy"
+            $"skipped {skippedCount:N0} Redis collections, such as '{EscapedText.Of(firstSkipped)}'. "
+                + "An export holds only strings; use 'diststore backup', "
+                + "or 'diststore import redis://... --to redis://...' for a copy"
         );
         return (keyCount, ExitCode.Refused);
     }

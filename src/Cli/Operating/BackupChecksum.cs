@@ -3,7 +3,9 @@ using System.Security.Cryptography;
 
 namespace Diststore.Cli.Operating;
 
-/// <summary>Verifies the last 32 bytes of a backup: the SHA-256 of all bytes before them (docs/reference/http-api.md).</summary>
+/// <summary>
+/// Verifies the last 32 bytes of a backup: the SHA-256 of all bytes before them (docs/reference/http-api.md).
+/// </summary>
 internal sealed class BackupChecksum : IDisposable
 {
     private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);

@@ -69,13 +69,12 @@ internal sealed record NodeSummary(string Name, string Role)
             }
         }
 
-        foreach (
-            MissingNode down in state
-                .Down.ExceptBy(rows.Select(static row => row.Name), static node => node.Name)
-                .ToArray()
-        )
+        foreach (MissingNode down in state.Down)
         {
-            rows.Add(new NodeSummary(down.Name, Role: "none") { Down = down });
+            if (!rows.Exists(row => row.Name == down.Name))
+            {
+                rows.Add(new NodeSummary(down.Name, Role: "none") { Down = down });
+            }
         }
 
         return rows;

@@ -11,7 +11,8 @@ namespace Diststore.Cli.Redis;
 /// <param name="latestExpiry">The target's latest expiry time, in Unix milliseconds.</param>
 internal sealed class CopyLimits(RedisServer source, RedisServer target, long maxStringBytes, long latestExpiry)
 {
-    // The limits of a node, from docs/reference/redis.md. A node with a lower limit for strings still takes such elements.
+    // The limits of a node, from docs/reference/redis.md. A node with a lower limit for strings still takes such
+    // elements.
     private const int DefaultMaxValueBytes = 4 << 20;
     private const int MaxCommandBytes = 64 << 20;
 

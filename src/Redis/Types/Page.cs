@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace Diststore.Redis.Types;
 
 /// <summary>
-/// A page of a B+tree (<c>docs/design/formats.md</c>). A leaf has items, and an inner page has children. An inner page stores
-/// the page number, item count, size and first key of each child. So these are known before the child is loaded.
+/// A page of a B+tree (<c>docs/design/formats.md</c>). A leaf has items, and an inner page has children. An inner page
+/// stores the page number, item count, size and first key of each child. So these are known before the child is loaded.
 /// </summary>
 /// <param name="height">The distance to the leaves; 0 for a leaf.</param>
 internal sealed class Page(int height)

@@ -3,7 +3,8 @@ using System.Buffers.Binary;
 namespace Diststore.Redis.Types;
 
 /// <summary>
-/// An item in a tree of a stream (<c>docs/design/formats.md</c>): an entry, the state, a group, a consumer or a pending entry.
+/// An item in a tree of a stream (<c>docs/design/formats.md</c>): an entry, the state, a group, a consumer or a pending
+/// entry.
 /// </summary>
 /// <param name="Name">The name of a group or a consumer, or the id of an entry.</param>
 /// <param name="Parts">Fields and values, ids, or the name of the consumer that has a pending entry.</param>

@@ -31,7 +31,9 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     /// <param name="identity">
     /// The identity of this process in the handshake; <see langword="null"/> without a cluster key.
     /// </param>
-    /// <param name="isPatient">True to allow a connection the time of a whole call, as an operator's command can.</param>
+    /// <param name="isPatient">
+    /// True to allow a connection the time of a whole call, as an operator's command can.
+    /// </param>
     public VoterConnections(
         IServiceProvider services,
         IPAddress ownAddress,

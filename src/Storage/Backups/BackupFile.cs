@@ -24,8 +24,8 @@ internal readonly record struct BackupHeader(string ClusterId, StoreState State,
 internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt);
 
 /// <summary>
-/// The backup format. All numbers are big-endian and have 4 bytes. The header is <c>DSBACKUP</c>, the format number, the
-/// time in 8 bytes of Unix seconds, and three fields, each preceded by its length: the cluster's name, the store's
+/// The backup format. All numbers are big-endian and have 4 bytes. The header is <c>DSBACKUP</c>, the format number,
+/// the time in 8 bytes of Unix seconds, and three fields, each preceded by its length: the cluster's name, the store's
 /// summary row and the store's epoch history (see <see cref="MetaRows"/>). The entries follow in key order: length of
 /// key, length of row, key, row. A key length of zero marks the end of the entries. The file ends with the SHA-256 of
 /// everything before.

@@ -7,6 +7,20 @@ namespace Diststore.EndToEnd.Tests.Membership;
 [Trait("Category", "nightly")]
 public sealed class DownNodeTests
 {
+    [Fact]
+    public async Task A_voter_that_answers_late_is_not_reported_as_silent()
+    {
+        TimeSpan pause = TimeSpan.FromSeconds(6); // longer than one probe may take
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        cluster[3].Process.Pause();
+
+        Task<(int ExitCode, string Output)> showing = cluster[1].RunAsync(Eventually.Timeout, "--voters", "show");
+        await Task.Delay(pause, TimeProvider.System);
+        cluster[3].Process.Resume();
+
+        Assert.Equal(3, (await showing).Output.Split("\"answers\":true").Length - 1);
+    }
+
     [SkippableFact]
     public async Task A_killed_node_is_reported_until_an_operator_forgets_it_and_a_stopped_one_is_not()
     {

@@ -10,7 +10,8 @@ namespace Diststore.EndToEnd.Tests.Monitoring;
 
 /// <summary>
 /// An operator's hour in short. After each trouble, the command line, the dashboard, Grafana's queries and the alerts
-/// must all show it. If <c>DISTSTORE_PICTURES</c> names a folder, the test saves a wide and a narrow picture of each step.
+/// must all show it. If <c>DISTSTORE_PICTURES</c> names a folder, the test saves a wide and a narrow picture of each
+/// step.
 /// </summary>
 [Trait("Category", "nightly")]
 public sealed class TroubleTests(ITestOutputHelper output) : IAsyncLifetime

@@ -244,7 +244,9 @@ public sealed class KeySpace
         return count;
     }
 
-    /// <summary>Returns the number of a database's keys in the store, without the changes that it still lacks.</summary>
+    /// <summary>
+    /// Returns the number of a database's keys in the store, without the changes that it still lacks.
+    /// </summary>
     public long CountStoredKeys(int database) => Store!.KeyCounts.KeysOf(database);
 
     /// <summary>Stores a value, which must not change afterwards.</summary>

@@ -3,7 +3,9 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Stores;
 
-/// <summary>The place of a key in the <see cref="LengthIndex"/>. The default stands for a key that is not in it.</summary>
+/// <summary>
+/// The place of a key in the <see cref="LengthIndex"/>. The default stands for a key that is not in it.
+/// </summary>
 /// <param name="Type">The <see cref="ValueFormat.Type"/>.</param>
 /// <param name="Group">Lower for longer collections. Lengths between two powers of two share a group.</param>
 public readonly record struct LengthClass(byte Type, byte Group);
@@ -14,7 +16,9 @@ public readonly record struct LengthClass(byte Type, byte Group);
 /// </summary>
 public static class LengthIndex
 {
-    /// <summary>Shorter collections are left out. Otherwise most writes to an idle queue would change the index.</summary>
+    /// <summary>
+    /// Shorter collections are left out. Otherwise most writes to an idle queue would change the index.
+    /// </summary>
     public const int MinLength = 32;
 
     /// <summary>The types that can be queues: list, sorted set and stream (<c>docs/design/formats.md</c>).</summary>

@@ -10,8 +10,8 @@ using Diststore.Redis.Types;
 namespace Diststore.Redis.Commands.Collections;
 
 /// <summary>
-/// A query for the longest lists, sorted sets and streams. Its reply is a <see cref="QueueList"/> as JSON. Its cost does
-/// not depend on the number of keys.
+/// A query for the longest lists, sorted sets and streams. Its reply is a <see cref="QueueList"/> as JSON. Its cost
+/// does not depend on the number of keys.
 /// </summary>
 /// <param name="Prefix">The prefix of the stored keys.</param>
 [GenerateSerializer, Immutable, Alias("redis.readqueues")]

@@ -30,9 +30,9 @@ internal static class ScanCommands
     private static DataCommandSpec Spec(string name, int arity, Action<CommandContext> evaluate) =>
         new(name, arity, CommandFlags.ReadAtPrimary | CommandFlags.Slow | CommandFlags.Scans, evaluate, KeySpec.None);
 
-    // A client that adds keys ahead of its cursor, as by renaming each key to a later prefix, would never reach the end.
-    // So each reply also covers as many keys as the scan has passed beyond those at its start. The replies then double,
-    // until one of them reaches the end.
+    // A client that adds keys ahead of its cursor, as by renaming each key to a later prefix, would never reach the
+    // end. So each reply also covers as many keys as the scan has passed beyond those at its start. The replies then
+    // double, until one of them reaches the end.
     private static void Scan(CommandContext context)
     {
         KeyScope scope = context.Command.Scope!;

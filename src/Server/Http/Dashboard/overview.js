@@ -57,6 +57,7 @@ function Space({ cluster, stats }) {
     .map(name => processes.get(name))
     .filter(process => process?.disk?.freeBytes != null)
     .sort((one, other) => one.disk.freeBytes - other.disk.freeBytes);
+  const usedShare = Math.floor((100 * data.sizeBytes) / data.maxBytes) / 100; // rounded down, as in the warning
   const figure = (value, text) => html`<div><strong>${value}</strong><small>${text}</small></div>`;
   return html`
     <section class="card space" aria-label="Space">
@@ -64,7 +65,7 @@ function Space({ cluster, stats }) {
       ${figure(bytes(data.sizeBytes), 'keys and values')}
       ${
         data.maxBytes
-          ? figure(percent(Math.floor((100 * data.sizeBytes) / data.maxBytes) / 100), `of the quota of ${bytes(data.maxBytes)}`)
+          ? figure(percent(usedShare), `of the quota of ${bytes(data.maxBytes)}`)
           : figure('No quota', 'Data:MaxBytes is not set')
       }
       ${fullest && figure(bytes(fullest.disk.freeBytes), `free on the disk of ${fullest.name}`)}

@@ -22,9 +22,8 @@ export function Queues() {
   return html`
     <section class="card" aria-label="Queues">
       <h2>Queues</h2>
-      <p class="hint">
-        ${error ? `These lengths are old: ${error.message}.` : 'The longest lists, sorted sets and streams, and the busy ones.'}
-      </p>
+      <p class="hint">The longest lists, sorted sets and streams, and the busy ones.</p>
+      ${error && html`<p class="failure">These lengths are old: ${error.message}.</p>`}
       <table class="queues">
         <thead><tr>
           <th>Key</th><th class="type">Type</th><th>Length</th><th>Growth/s</th><th class="type">Requests/s</th>
