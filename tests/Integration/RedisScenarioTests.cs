@@ -42,6 +42,8 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
             Assert.Equal("[1500 1501]", await redis.AskAsync("LRANGE jobs 1500 1501"));
             Response page = await gateway.GetAsync("/v1/elements/jobs?offset=1500&limit=1");
             Assert.EndsWith("""[["1500"]]}""", page.Body, StringComparison.Ordinal);
+            Response queues = await gateway.GetAsync("/v1/queues");
+            Assert.Equal("""{"queues":[{"key":"jobs","type":"list","length":3000,"groups":[]}]}""", queues.Body);
         }
 
         Assert.Equal(

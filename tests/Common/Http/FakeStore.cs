@@ -174,12 +174,13 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     }
 
     /// <summary>Finds no collection.</summary>
-    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
-        new(
-            new Reply<PipelineResult[]>([
-                new PipelineResult([new CommandResult(CommandStatus.Ok, Reply: [])], Versions: []),
-            ])
-        );
+    // Finds no collection, and no queue. Only the query for queues names no key.
+    public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
+    {
+        byte[] reply = request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [];
+        var result = new PipelineResult([new CommandResult(CommandStatus.Ok, reply)], Versions: []);
+        return new(new Reply<PipelineResult[]>([result]));
+    }
 
     public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {

@@ -390,6 +390,9 @@ public sealed class UnackedPopTests
                 case "disconnect":
                     poll.SetResult(new Refusal(RefusalCode.Gone, "gap"));
                     Assert.Null(await subscriber.ReadAsync());
+
+                    // The end of the session records the failure once more, which must happen before time passes.
+                    await Eventually.TrueAsync(() => server.RedisServices.Sessions.Count == 2);
                     time.Advance(Tick);
                     break;
                 case "idle":

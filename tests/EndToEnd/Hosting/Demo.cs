@@ -1,7 +1,8 @@
 using System.Net;
+using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
-namespace Diststore.EndToEnd.Tests.Harness;
+namespace Diststore.EndToEnd.Tests.Hosting;
 
 /// <summary>Starts several nodes in one process, as the README does with <c>--nodes</c>.</summary>
 internal static class Demo
