@@ -188,7 +188,7 @@ public sealed partial class RedisImportTests
             redis.Port,
             $"SET {new string('k', 1024)} {new string('x', 4 * MiB)}",
             $"SET {new string('k', 8193)} 1",
-            $"SET {new string('\u00ff', 400)} 1",
+            $"SET {new string('\u00ff', 2800)} 1",
             $"SET string {new string('x', (4 * MiB) + 1)}",
             $"RPUSH list {Numbers(1000)} {new string('x', (4 * MiB) + 1)}",
             "SET far 1 EXAT 253402300800",
