@@ -94,7 +94,7 @@ function Databases({ chosen }) {
 }
 
 function listItem(row, search, openKey) {
-  const { match, prefix } = search;
+  const { match, prefix = '' } = search; // the folders of the former prefix stay until the matches arrive
   if (row.folder !== undefined) {
     return html`
       <li key=${row.folder}>
