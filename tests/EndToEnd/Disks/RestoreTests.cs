@@ -21,7 +21,12 @@ public sealed class RestoreTests
         await cluster.WaitForTwoMastersAsync(cluster[1], Timeout);
         Answer backup = await cluster[1].Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup");
         await File.WriteAllBytesAsync(directory["backup"], backup.Body);
-        cluster.Nodes.ToList().ForEach(static node => node.Kill());
+        foreach (SiloProcess node in cluster.Nodes)
+        {
+            node.Process.Terminate();
+        }
+
+        await Task.WhenAll(cluster.Nodes.Select(static node => node.Process.WaitForExitAsync(Timeout)));
         foreach (SiloProcess node in cluster.Nodes)
         {
             string[] arguments = node == cluster[1] ? ["--restore", directory["backup"]] : ["--empty"];
