@@ -77,11 +77,39 @@ internal sealed class ClientPipelines(
     }
 
     /// <summary>
+    /// Sends one command. If it exceeds a limit, sends it again as a large command. While another large command runs,
+    /// the outcome is empty, and the caller tries again.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="wait">The wait of both attempts; null to begin one for each.</param>
+    public async ValueTask<PipelineOutcome> SendWithLargeRetryAsync(Command command, CommandWait? wait = null)
+    {
+        PipelineOutcome outcome = await SendAsync([command], wait);
+        if (outcome.Result?.Results[0].IsOverLimit != true)
+        {
+            return outcome;
+        }
+
+        // The timeout of a blocking command does not end the wait for this attempt, because the key has an element.
+        Waiter? waiter = Blocked;
+        Blocked = null;
+        outcome = await SendAsync([command], wait, isLarge: true);
+        Blocked = waiter;
+        return outcome;
+    }
+
+    /// <summary>
     /// Sends one command, and returns its result. Throws <see cref="CommandException"/> for an error.
     /// </summary>
     public async Task<PipelineResult> SendAloneAsync(Command command)
     {
-        PipelineOutcome outcome = await SendAsync([command]);
+        CommandWait wait = BeginWait(command);
+        PipelineOutcome outcome;
+        do
+        {
+            outcome = await SendWithLargeRetryAsync(command, wait);
+        } while (outcome is { Result: null, Failure: null }); // the end of the wait is a failure
+
         PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
         CommandContext.RequireNoError(Errors.TextOf(result.Results[0]));
         return result;

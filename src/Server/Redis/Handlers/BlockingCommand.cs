@@ -146,18 +146,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     // An attempt that exceeds a limit runs again as a large command. Otherwise one long element would stop its queue.
     private async ValueTask<PipelineOutcome> SendAsync(ClientCommand attempt)
     {
-        _isLongElementWaiting = false;
-        PipelineOutcome outcome = await session.Pipelines.SendAsync([attempt]);
-        if (outcome.Result?.Results[0].IsOverLimit != true)
-        {
-            return outcome;
-        }
-
-        // The timeout does not end the wait for this attempt, because the key has an element.
-        Waiter? waiter = session.Pipelines.Blocked;
-        session.Pipelines.Blocked = null;
-        outcome = await session.Pipelines.SendAsync([attempt], isLarge: true);
-        session.Pipelines.Blocked = waiter;
+        PipelineOutcome outcome = await session.Pipelines.SendWithLargeRetryAsync(attempt);
 
         // Another large command may take the same element, so the attempt after it is a normal one again.
         _isLongElementWaiting = outcome is { Result: null, Failure: null };

@@ -51,6 +51,20 @@ public sealed class LargeCommandTests
     }
 
     [Fact]
+    public async Task A_script_with_many_constants_is_loaded_as_a_large_command()
+    {
+        await using RedisTestServer server = await StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
+        using Wire client = await server.ConnectAsync();
+        int count = CommandLimits.Normal.LuaTableKeys + 100;
+        string script = string.Concat(Enumerable.Range(1, count).Select(static i => $"last='{i}';"));
+
+        string digest = await client.AskAsync($"SCRIPT LOAD {Wire.Quote($"local last;{script}return last")}");
+
+        Assert.Equal(1, _gate.LargeRuns);
+        Assert.Equal($"{count}", await client.AskAsync($"EVALSHA {digest} 0"));
+    }
+
+    [Fact]
     public async Task It_also_runs_again_if_the_answer_that_named_the_limit_is_lost()
     {
         var lost = new LostWrite(new TestTime(), static _ => true) { HasRun = true };
