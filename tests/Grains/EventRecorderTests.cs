@@ -59,6 +59,8 @@ public sealed class EventRecorderTests
         AssertLast("disk", "a has repaired a part of its data", "it lacks some writes whose keys are unknown");
         node.WritesRefused(5, "b", "no in-sync master is alive (b, c)");
         AssertLast("no-masters", "Writes are refused", "no in-sync master is alive (b, c)");
+        node.MasterReturned(5, "c");
+        AssertLast("no-masters", "A master answers again", null);
     }
 
     [Fact]

@@ -20,6 +20,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     private const string SplitBrainKind = "split-brain";
     private const string DiskKind = "disk";
     private const string LostWritesKind = "lost-writes";
+    private const string NoMastersKind = "no-masters";
     private const string QuotaKind = "quota";
     private const string RefusedKind = "refused";
     private const string RegistryKind = "registry";
@@ -178,7 +179,15 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         RecordSeenByAll(
             $"no-masters-{epoch}",
             primary,
-            new("no-masters", EventLevel.Bad, "Writes are refused", reason)
+            new(NoMastersKind, EventLevel.Bad, "Writes are refused", reason)
+        );
+
+    // Ends the outage that WritesRefused has recorded with the same epoch.
+    internal void MasterReturned(long epoch, string primary) =>
+        RecordSeenByAll(
+            $"master-returned-{epoch}",
+            primary,
+            new(NoMastersKind, EventLevel.Good, "A master answers again")
         );
 
     internal void ConflictingTimeline() =>

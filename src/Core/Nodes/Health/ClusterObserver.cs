@@ -63,6 +63,7 @@ internal sealed class ClusterObserver(
 
     // The rounds in a row with an outage, up to RoundsBeforeOutage.
     private int _outageRounds;
+    private long? _outageEpoch; // the epoch of the outage whose start is logged, until its end is logged
     private MasterId[]? _reachedNodes; // the nodes that replied in the last round
     private long _lastRoundStartedAt; // a timestamp
 
@@ -376,14 +377,22 @@ internal sealed class ClusterObserver(
             _availability.Refusal == WriteRefusal.PrimarySilent && !_availability.IsRegistryReachable && !IsIsolated;
         bool isOutage = _availability.Refusal == WriteRefusal.MastersMissing || cannotReplacePrimary;
         _outageRounds = isOutage ? Math.Min(before + 1, RoundsBeforeOutage) : 0;
-        if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)
+        if (views.Newest is not { } view)
         {
+            return;
+        }
+
+        if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage)
+        {
+            _outageEpoch = view.Epoch;
             context.Log.WritesRefused(view.Epoch, view.Primary.Name, _availability.Reason!);
             context.Events.WritesRefused(view.Epoch, view.Primary.Name, _availability.Reason!);
         }
-        else if (_outageRounds == 0 && before == RoundsBeforeOutage && !IsIsolated)
+        else if (_outageEpoch is { } epoch && _primaryReply is not null && !isOutage && !IsIsolated)
         {
+            _outageEpoch = null;
             context.Log.MasterReturned();
+            context.Events.MasterReturned(epoch, view.Primary.Name);
         }
     }
 }
