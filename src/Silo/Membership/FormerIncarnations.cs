@@ -6,33 +6,40 @@ using Diststore.Silo.Voters;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// Removes a node's former silos at other endpoints from the membership. If the whole cluster stops, its last silos
-/// cannot leave. Orleans lets no silo join until these have sent no IAmAlive for 15 s, unless they had the endpoint of
-/// a new silo.
+/// Removes former silos from the membership. If the whole cluster stops, its last silos cannot leave. Orleans lets no
+/// silo join until these have sent no IAmAlive for 15 s, unless they had the endpoint of a new silo.
 /// </summary>
 internal static class FormerIncarnations
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromMilliseconds(500);
 
     /// <summary>
-    /// Declares each silo of this name dead that has sent no IAmAlive since the voters started, and accepts no
-    /// connection. Any other silo may be a running node that has the same name by mistake.
+    /// Declares each silo dead that has sent no IAmAlive since the voters started, and accepts no connection. Any other
+    /// silo may be a running node, even if it has this node's name by mistake.
     /// </summary>
+    /// <param name="metadata">The cluster metadata.</param>
+    /// <param name="name">The node whose silos are checked; null for all nodes.</param>
+    /// <param name="own">The endpoint of this node's new silo.</param>
     /// <exception cref="MetadataUnavailableException">No majority of the voters answers.</exception>
-    public static async Task DeclareDeadAsync(MetadataClient metadata, string name, IPEndPoint own)
+    public static async Task DeclareDeadAsync(MetadataClient metadata, string? name, IPEndPoint own)
     {
         var table = new MetadataMembershipTable(metadata, static () => Guid.Empty, CancellationToken.None);
         MembershipTableData rows = await table.ReadAll();
-        IEnumerable<SiloAddress> formerSilos = rows
-            .Members.Select(static row => row.Item1)
-            .Where(row => row.SiloName == name && row.Status != SiloStatus.Dead)
-            .Select(static row => row.SiloAddress)
-            .Where(silo => !silo.Endpoint.Equals(own));
-        foreach (SiloAddress silo in formerSilos)
+        SiloAddress[] silos =
+        [
+            .. rows
+                .Members.Select(static row => row.Item1)
+                .Where(row => row.Status != SiloStatus.Dead && (name is null || row.SiloName == name))
+                .Select(static row => row.SiloAddress)
+                .Where(silo => !silo.Endpoint.Equals(own)),
+        ];
+
+        // All at once, because each dead machine takes the whole timeout.
+        bool[] listens = await Task.WhenAll(silos.Select(static silo => AcceptsConnectionAsync(silo.Endpoint)));
+        foreach (SiloAddress silo in silos.Where((_, index) => !listens[index]))
         {
             IAmAliveTable reports = await metadata.GetIAmAliveTableAsync();
-            bool hasReported = reports.Latest.Any(report => report.Member == silo.ToParsableString());
-            if (!hasReported && !await AcceptsConnectionAsync(silo.Endpoint))
+            if (!reports.Latest.Any(report => report.Member == silo.ToParsableString()))
             {
                 await table.DeclareDeadAsync(silo);
             }

@@ -55,14 +55,9 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     /// stores the view at the voters. The view cannot be stored there now, because all nodes, and so all voters, are
     /// stopped.
     /// </summary>
-    public static void SaveFirstView(MasterView view, SiloSettings settings)
-    {
-        // The file must belong to the node's user, even if root runs the restore.
-        OwnerImpersonation.Run(settings.DataPath, () =>
+    public static void SaveFirstView(MasterView view, SiloSettings settings) =>
+        WriteAsOwner(settings, FirstViewFileName, file =>
         {
-            Directory.CreateDirectory(settings.VoterPath);
-            string file = Path.Combine(settings.VoterPath, FirstViewFileName);
-
             // If the file exists, the operator repeats a restore. The node's last start may have refused to replace the
             // voters' view. By repeating the restore, the operator allows the next start to replace that view.
             Guid replaceableTag = File.Exists(file) ? Read(file).RefusedTag : Guid.Empty;
@@ -73,29 +68,20 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             }
 
             Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), replaceableTag));
-            return true; // Run needs a result
         });
-    }
 
     /// <summary>
     /// Makes the next start of this node wait for a master. Otherwise, after a restore, the node would join the former
     /// cluster, report its masters as lost, and fail as soon as the restored node has replaced the view.
     /// </summary>
-    public static void MarkAsEmptied(SiloSettings settings) => OwnerImpersonation.Run(settings.DataPath, () =>
-        {
-            Directory.CreateDirectory(settings.VoterPath);
-            File.WriteAllBytes(Path.Combine(settings.VoterPath, EmptiedFileName), []);
-            return true; // Run needs a result
-        });
+    public static void MarkAsEmptied(SiloSettings settings) =>
+        WriteAsOwner(settings, EmptiedFileName, static file => File.WriteAllBytes(file, []));
 
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
     {
         await voter.JoinAsync(onWaiting, stop);
-        await FormerIncarnations.DeclareDeadAsync(
-            voter.Metadata,
-            settings.Node.Name,
-            new IPEndPoint(settings.Address, settings.Silo.Port)
-        );
+        var endpoint = new IPEndPoint(settings.Address, settings.Silo.Port);
+        await FormerIncarnations.DeclareDeadAsync(voter.Metadata, settings.Node.Name, endpoint);
 
         // The first view applies only to the restored store. The operator may have emptied or replaced that store since
         // the restore.
@@ -120,6 +106,10 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
                     "The masters' view was changed by another node. Start this node again."
                 );
             }
+
+            // The emptied nodes wait for this one, so they cannot replace their silos that crashed. Orleans would try
+            // to reach those silos, and log errors.
+            await FormerIncarnations.DeclareDeadAsync(voter.Metadata, name: null, endpoint);
         }
         else if (File.Exists(emptiedFile))
         {
@@ -130,6 +120,15 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         File.Delete(file);
         File.Delete(emptiedFile);
     }
+
+    // The file must belong to the node's user, even if root runs the command.
+    private static void WriteAsOwner(SiloSettings settings, string fileName, Action<string> write) =>
+        OwnerImpersonation.Run(settings.DataPath, () =>
+        {
+            Directory.CreateDirectory(settings.VoterPath);
+            write(Path.Combine(settings.VoterPath, fileName));
+            return true; // Run needs a result
+        });
 
     private async Task WaitForMasterAsync(Action<string> onWaiting, CancellationToken stop)
     {

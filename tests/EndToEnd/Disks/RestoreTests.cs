@@ -12,8 +12,10 @@ public sealed class RestoreTests
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
-    [Fact, Trait("Category", "nightly")]
-    public async Task A_restore_logs_no_error()
+    [Theory, Trait("Category", "nightly")]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_restore_logs_no_error(bool hasCrashed)
     {
         using var directory = new TempDirectory();
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -23,7 +25,14 @@ public sealed class RestoreTests
         await File.WriteAllBytesAsync(directory["backup"], backup.Body);
         foreach (SiloProcess node in cluster.Nodes)
         {
-            node.Process.Terminate();
+            if (hasCrashed)
+            {
+                node.Kill();
+            }
+            else
+            {
+                node.Process.Terminate();
+            }
         }
 
         await Task.WhenAll(cluster.Nodes.Select(static node => node.Process.WaitForExitAsync(Timeout)));
@@ -38,7 +47,7 @@ public sealed class RestoreTests
         await cluster.WaitForTwoMastersAsync(cluster[1], Timeout);
 
         Assert.All(cluster.Nodes, static node =>
-            Assert.DoesNotContain(" fail: ", node.Output, StringComparison.Ordinal)
+            Assert.False(node.Output.Contains(" fail: ", StringComparison.Ordinal), node.Output)
         );
     }
 
