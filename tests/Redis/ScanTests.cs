@@ -60,6 +60,33 @@ public sealed class ScanTests
     }
 
     [Fact]
+    public async Task A_reply_that_catches_up_with_added_keys_is_limited_by_bytes()
+    {
+        const int KeyBytes = 1000;
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync($"MSET {Pairs(1001)}");
+        string cursor = Words(await client.AskAsync("SCAN 0"))[0];
+        foreach (string[] names in Names(20_000).Chunk(1000))
+        {
+            IEnumerable<string> pairs = names.Select(static name => $"{name.PadLeft(KeyBytes, 'z')} 1");
+            await client.AskAsync($"MSET {string.Join(' ', pairs)}");
+        }
+
+        List<int> counts = [];
+        while (cursor != "0" && counts.Count < 20)
+        {
+            string[] reply = Words(await client.AskAsync($"SCAN {cursor}"));
+            cursor = reply[0];
+            counts.Add(reply.Length - 1);
+        }
+
+        // Without the limit, one reply would have 8,000 keys. A reply ends with the page that passes 4 MiB.
+        Assert.Equal(20_001, counts.Sum());
+        Assert.InRange(counts.Max() * KeyBytes, 4 << 20, 5 << 20);
+    }
+
+    [Fact]
     public void Equal_positions_share_a_cursor_and_so_displace_no_other()
     {
         var cursors = new ScanCursors();

@@ -46,9 +46,8 @@ internal sealed class KeysCommand : ClusterCommand
     )
     {
         string wanted = parsed.GetValue(_prefix) ?? "";
-        bool isPattern = wanted.Replace(@"\*", "").Contains('*');
-        string start = isPattern ? wanted[..wanted.AsSpan().IndexOfAny(@"*?[\")] : wanted.Replace(@"\*", "*");
-        KeySelection selection = _database.Select(parsed, start);
+        bool isPattern = HasUnescapedStar(wanted);
+        KeySelection selection = _database.Select(parsed, PrefixOf(wanted));
         var options = new ListOptions { Match = isPattern ? _database.ToStored(parsed, wanted) : null };
         int databasePrefixLength = _database.ToStored(parsed, "").Length;
         bool isNulSeparated = parsed.GetValue(_nulSeparated);
@@ -120,6 +119,20 @@ internal sealed class KeysCommand : ClusterCommand
         return ExitCode.Success;
 
         EntryInfo AsInDatabase(EntryInfo info) => info with { Key = info.Key[databasePrefixLength..] };
+    }
+
+    private static bool HasUnescapedStar(string text) => text.Replace(@"\*", "").Contains('*');
+
+    // Returns the text with which all wanted keys begin. In a pattern, it ends before the first special character.
+    private static string PrefixOf(string wanted)
+    {
+        if (!HasUnescapedStar(wanted))
+        {
+            return wanted.Replace(@"\*", "*");
+        }
+
+        int firstSpecial = wanted.AsSpan().IndexOfAny(@"*?[\");
+        return wanted[..firstSpecial];
     }
 
     private static KeyCount Add(KeyCount count, EntryInfo info) => new(count.Keys + 1, count.Bytes + (info.Size ?? 0));

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.Json.Nodes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -130,6 +131,42 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
             """diststore_stream_group_pending{key="redis/3/a\\b",group="mail"} 2""",
         ];
         Assert.Equal(expected, text.TrimEnd().Split('\n').Where(static line => line[0] != '#'));
+    }
+
+    [Fact]
+    public async Task Only_the_longest_queues_of_each_type_and_the_groups_that_lag_most_are_listed()
+    {
+        // More lists than the query reads from the index. The group with the number n has read n entries.
+        await _redis.SendAsync(Enumerable.Range(1, 150).Select(static n => $"RPUSH q{n} {Numbers(32 + (4 * n))}"));
+        await _redis.SendAsync(Enumerable.Range(1, 40).Select(static id => $"XADD events {id} f v"));
+        await _redis.SendAsync(Enumerable.Range(1, 15).Select(static n => $"XGROUP CREATE events g{n} {n}"));
+
+        string json = await _http.GetStringAsync(new Uri(_node.Address, "/v1/queues?prefix=redis/3/"));
+
+        JsonNode[] queues = [.. JsonNode.Parse(json)!["queues"]!.AsArray()!];
+        IEnumerable<string> longest = Enumerable.Range(131, 20).Reverse().Select(static n => $"redis/3/q{n}");
+        Assert.Equal([.. longest, "redis/3/events"], queues.Select(static queue => (string)queue["key"]!));
+        Assert.Equal(
+            Enumerable.Range(1, 10).Select(static n => $"g{n}"),
+            queues[^1]["groups"]!.AsArray().Select(static group => (string)group!["name"]!)
+        );
+
+        static string Numbers(int count) => string.Join(' ', Enumerable.Range(0, count));
+    }
+
+    [Fact]
+    public async Task An_element_above_the_limit_of_a_normal_command_is_shown()
+    {
+        const int Fields = 5;
+        const int FieldBytes = 3_500_000;
+        IEnumerable<string> fields = Enumerable
+            .Range(1, Fields)
+            .Select(static i => $"f{i} {new string('a', FieldBytes)}");
+        Assert.Equal("1-0", await _redis.AskAsync($"XADD large 1 {string.Join(' ', fields)}"));
+
+        string page = await _http.GetStringAsync(new Uri(_node.Address, "/v1/elements/redis/3/large"));
+
+        Assert.InRange(page.Length, Fields * FieldBytes, (Fields * FieldBytes) + 300);
     }
 
     [Fact]

@@ -25,6 +25,9 @@ public static class DatabasePrefixes
     /// <summary>Returns the prefix that all keys of a database have.</summary>
     public static string PrefixOf(int database) => database == 0 ? "" : Prefixes[database];
 
+    /// <summary>Returns whether a key is below <see cref="Reserved"/>. False for null.</summary>
+    public static bool IsReserved(string? key) => key?.StartsWith(Reserved, StringComparison.Ordinal) == true;
+
     /// <summary>
     /// Returns whether a delete by this prefix spares the keys below <see cref="Reserved"/>. It does if the prefix is
     /// only a part of that text, such as <c>r</c>, because its user does not think of the other databases.
@@ -35,7 +38,7 @@ public static class DatabasePrefixes
     /// <summary>Returns the database of a key, or -1 if it is in none.</summary>
     public static int Of(string key)
     {
-        if (!key.StartsWith(Reserved, StringComparison.Ordinal))
+        if (!IsReserved(key))
         {
             return 0;
         }

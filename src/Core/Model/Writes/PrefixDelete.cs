@@ -51,7 +51,7 @@ public sealed record DeletedKeys(
             return false;
         }
 
-        if (DatabasePrefixes.AreSparedBy(Prefix) && key.StartsWith(DatabasePrefixes.Reserved, StringComparison.Ordinal))
+        if (DatabasePrefixes.AreSparedBy(Prefix) && DatabasePrefixes.IsReserved(key))
         {
             return false;
         }

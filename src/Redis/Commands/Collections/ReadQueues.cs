@@ -17,8 +17,8 @@ namespace Diststore.Redis.Commands.Collections;
 [GenerateSerializer, Immutable, Alias("redis.readqueues")]
 internal sealed record ReadQueues([property: Id(0)] string Prefix) : Command
 {
-    public const int MaxQueuesOfType = 20;
-    public const int MaxGroups = 10;
+    private const int MaxQueuesOfType = 20;
+    private const int MaxGroups = 10;
 
     // The index knows only rough lengths, so more keys are read than are returned. The same holds for groups.
     private const int Candidates = 100;

@@ -107,15 +107,13 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
     private static HeaderPage WithoutDatabases(HeaderPage page)
     {
         const string BehindDatabases = DatabasePrefixes.Reserved + "\U0010FFFF";
-        bool endsInDatabases = IsReserved(page.Next) && KeyOrder.Instance.Compare(page.Next, BehindDatabases) < 0;
+        bool endsInDatabases =
+            DatabasePrefixes.IsReserved(page.Next) && KeyOrder.Instance.Compare(page.Next, BehindDatabases) < 0;
         return page with
         {
-            Headers = page.Headers.RemoveAll(static header => IsReserved(header.Key)),
+            Headers = page.Headers.RemoveAll(static header => DatabasePrefixes.IsReserved(header.Key)),
             Next = endsInDatabases ? BehindDatabases : page.Next,
         };
-
-        static bool IsReserved(string? key) =>
-            key?.StartsWith(DatabasePrefixes.Reserved, StringComparison.Ordinal) == true;
     }
 
     private Task<WriteReply> DeleteKeyAsync(EntryHeader header)
