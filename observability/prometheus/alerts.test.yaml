@@ -134,3 +134,27 @@ tests:
             exp_annotations:
               summary: "20000 elements wait in queue:video"
               description: "Runbook: docs/runbooks/alerts.md#diststorequeuelong"
+
+  - name: a quota that is nearly used, with and without a cache
+    interval: 1m
+    input_series:
+      - series: diststore_store_size_bytes{cluster="jobs", node="a"}
+        values: 89x10
+      - series: diststore_store_limit_bytes{cluster="jobs", node="a"}
+        values: 100x10
+      - series: diststore_store_evictable_databases{cluster="jobs", node="a"}
+        values: 0x10
+      - series: diststore_store_size_bytes{cluster="cache", node="b"}
+        values: 89x10
+      - series: diststore_store_limit_bytes{cluster="cache", node="b"}
+        values: 100x10
+      - series: diststore_store_evictable_databases{cluster="cache", node="b"}
+        values: 1x10
+    alert_rule_test:
+      - alertname: DiststoreQuotaNearlyUsed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {cluster: jobs, severity: warning}
+            exp_annotations:
+              summary: 89% of Data:MaxBytes are in use
+              description: "At 100%, writes get 507 or OOM. Runbook: docs/runbooks/alerts.md#diststorequotanearlyused"

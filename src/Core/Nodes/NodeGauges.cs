@@ -142,6 +142,9 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
         AddGauge("diststore.store.limit", "By", "The quota of the store. Not reported without a quota.", () =>
             context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : null
         );
+        AddGauge("diststore.store.evictable.databases", "{database}", "Databases that are used as a cache.", () =>
+            context.Settings.EvictableDatabases.Count
+        );
         AddGauge("diststore.cache.entries", "{entry}", "Entries in the local cache.", () =>
             roleManager.LocalCache.Count
         );

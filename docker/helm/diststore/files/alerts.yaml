@@ -116,8 +116,11 @@ groups:
           summary: "There is no backup of the last 26 hours"
           description: "Runbook: docs/runbooks/alerts.md#diststorebackuptooold"
 
+      # A database that is used as a cache fills the quota to 90 %, which is normal.
       - alert: DiststoreQuotaNearlyUsed
-        expr: max by (cluster) (diststore_store_size_bytes / diststore_store_limit_bytes) > 0.8
+        expr: >-
+          max by (cluster) (diststore_store_size_bytes / diststore_store_limit_bytes) > 0.8
+          unless max by (cluster) (diststore_store_evictable_databases) > 0
         for: 5m
         labels:
           severity: warning
