@@ -11,7 +11,7 @@ helm lint --strict "$chart" --values "$chart/values-trial.yaml" --set "$options"
 helm lint --strict "$chart" --set "$options,restoring=true"
 
 manifests=$(helm template diststore "$chart" --set "$options")
-for part in 'kind: '{ServiceMonitor,PrometheusRule,NetworkPolicy,CronJob} 'alert: DiststoreNodeDown' 'value: "4294967296"'; do
+for part in 'kind: '{ServiceMonitor,PrometheusRule,NetworkPolicy,CronJob} 'alert: DiststoreNodeDown' 'value: "2684354560"'; do
   [[ $manifests == *"$part"* ]] || fail "the manifests lack $part"
 done
 [[ $manifests != *'kind: Secret'* ]] || fail "the chart generates a Secret beside the existing one"

@@ -39,11 +39,11 @@
 {{- include "diststore.configuredEnv" . }}
 {{- end }}
 
-{{/* 40 % of storage.size, in bytes. */}}
+{{/* A quarter of storage.size, in bytes. */}}
 {{- define "diststore.quota" -}}
 {{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
 {{- $size := .Values.storage.size -}}
-{{- mulf (regexFind "[0-9.]+" $size) (get $units (regexFind "[A-Za-z]+" $size)) 0.4 | int64 -}}
+{{- mulf (regexFind "[0-9.]+" $size) (get $units (regexFind "[A-Za-z]+" $size)) 0.25 | int64 -}}
 {{- end }}
 
 {{- define "diststore.nodeMounts" -}}
