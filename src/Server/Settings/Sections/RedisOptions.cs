@@ -8,8 +8,8 @@ namespace Diststore.Server.Settings.Sections;
 public sealed record RedisOptions
 {
     /// <summary>
-    /// The port of the Redis protocol, usually 6379. Reads return the newest value. Without access tokens it listens on
-    /// loopback only.
+    /// The port of the Redis protocol, usually 6379, where reads return the newest value. Without access tokens it
+    /// listens on loopback only.
     /// </summary>
     /// <value>a port, or 0 for none</value>
     [Range(0, IPEndPoint.MaxPort)]
@@ -42,14 +42,14 @@ public sealed record RedisOptions
     public Duration FailoverTimeout { get; set; } = new(TimeSpan.FromSeconds(15));
 
     /// <summary>
-    /// The time limit of a large command, which runs alone and holds up all writes. Zero turns large commands off. Use
-    /// the same limit on all nodes and gateways.
+    /// The time limit of a large command, which runs alone and holds up all writes; zero turns them off. Use the same
+    /// limit on all nodes and gateways.
     /// </summary>
     [Range(typeof(Duration), "00:00:00", "00:01:00")]
     public Duration MaxCommandTime { get; set; } = new(TimeSpan.FromSeconds(15));
 
     /// <summary>
-    /// The limit for the writes of a large command, and for its reply. It may read four times as much. Gateways ignore
+    /// The limit for the writes and the reply of a large command, which may read four times as much. Gateways ignore
     /// it.
     /// </summary>
     [Range(typeof(ByteSize), "16 MiB", "128 MiB")]

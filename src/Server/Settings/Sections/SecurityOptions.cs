@@ -22,7 +22,7 @@ public sealed class SecurityOptions
     public bool AllowInsecure { get; set; }
 
     /// <summary>
-    /// Bearer tokens that allow everything. Without any token, the API is open. Prefer Security:TokensFile.
+    /// Bearer tokens that allow everything; prefer Security:TokensFile. Without any token, the API is open.
     /// </summary>
     /// <value>one or more bearer tokens without spaces, separated by commas</value>
     [MinLength(1, ErrorMessage = "An empty list would leave the API open.")]

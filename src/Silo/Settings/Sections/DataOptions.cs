@@ -12,7 +12,7 @@ internal sealed record DataOptions
     public string? Path { get; set; }
 
     /// <summary>
-    /// Quota for replicated keys and values. Above it, writes that store more get 507 or OOM. Deletes still work.
+    /// Quota for replicated keys and values. Above it, writes that store more get 507 or OOM, but deletes work.
     /// </summary>
     /// <value>a size, or 0 for no limit</value>
     public ByteSize MaxBytes { get; set; }
