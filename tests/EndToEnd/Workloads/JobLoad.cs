@@ -23,6 +23,9 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     private readonly TempDirectory _directory = new();
     private readonly List<ChildProcess> _programs = []; // the last one is the producer
 
+    /// <summary>True if Sidekiq has the timeout of docs/guides/job-queues.md instead of its default.</summary>
+    public bool HasLongTimeout { get; init; }
+
     /// <summary>The output of all programs.</summary>
     public string Output => string.Concat(_programs.Select(static program => program.Output));
 
@@ -101,7 +104,8 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     private ChildProcess Start(string role, int number)
     {
         string[] arguments = [role, $"{server.Address}", $"{server.Port}", $"{int.MaxValue}", $"{JobsPerSecond}"];
-        string[] command = [.. CommandOf(script), .. arguments];
+        string[] environment = HasLongTimeout ? ["env", "NETWORK_TIMEOUT=20"] : [];
+        string[] command = [.. environment, .. CommandOf(script), .. arguments];
         return ChildProcess.Start(Scripts, $"{role}-{number}", network?.Wrap(command) ?? command);
     }
 

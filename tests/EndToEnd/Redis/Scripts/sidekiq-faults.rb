@@ -11,7 +11,9 @@ class Record
   def perform(id) = File.write("ran", "#{id}\n", mode: "a")
 end
 
+options = ENV.key?("NETWORK_TIMEOUT") ? { network_timeout: Integer(ENV["NETWORK_TIMEOUT"]) } : {}
 Sidekiq.configure_server do |config|
+  config.redis = options
   config.on(:startup) { File.write("started", "#{Process.pid}\n", mode: "a") }
 end
 return if Sidekiq.server?
@@ -20,6 +22,7 @@ role, host, port, jobs, per_second = ARGV
 ENV["REDIS_URL"] = "redis://#{host}:#{port}"
 exec("sidekiq", "--require", File.expand_path(__FILE__)) if role == "work"
 
+Sidekiq.redis = options
 began = Time.now
 attempt = 0
 jobs.to_i.times do |number|
