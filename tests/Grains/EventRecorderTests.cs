@@ -26,9 +26,9 @@ public sealed class EventRecorderTests
     {
         EventRecorder node = _log.Recorder;
         node.TookOver("b", TimeSpan.FromMilliseconds(480));
-        AssertLast("took-over", "a took over from b", $"b stopped answering; writes waited up to 0.5 s; {Rule}");
+        AssertLast("took-over", "a took over from b", $"b stopped answering; the takeover took up to 0.5 s; {Rule}");
         node.TookOver("b", TimeSpan.FromMinutes(3));
-        AssertLast("took-over", "a took over from b", $"b stopped answering; writes waited up to 3 min; {Rule}");
+        AssertLast("took-over", "a took over from b", $"b stopped answering; the takeover took up to 3 min; {Rule}");
         node.ReceivedRole("b");
         AssertLast("handed-over", "b handed the primary role to a", Rule);
         node.Syncing("b", SyncKind.Full);

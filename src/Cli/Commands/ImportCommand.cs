@@ -191,6 +191,11 @@ internal sealed class ImportCommand : ClusterCommand
             plain += $"\t{deleted}";
         }
 
+        if (run.IsDryRun)
+        {
+            Terminal.Report("this was a dry run, so nothing was copied");
+        }
+
         await PrintAsync(parsed, counts, plain, table);
         return counts.Different > 0 ? ExitCode.Negative : ExitCode.Success;
     }

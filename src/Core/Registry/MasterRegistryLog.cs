@@ -90,7 +90,7 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
     )]
     private partial void LogWaitingForMaster(MasterView remembered, MasterId missing);
 
-    [LoggerMessage(103, LogLevel.Warning, "The storage cannot store a view, so no lost master is replaced: {Reason}")]
+    [LoggerMessage(103, LogLevel.Warning, "The registry cannot save a view, so no lost master is replaced: {Reason}")]
     private partial void LogStorageFailed(string reason);
 
     [LoggerMessage(105, LogLevel.Information, "The storage accepts views again")]

@@ -96,7 +96,7 @@ internal static partial class NodeLog
     [LoggerMessage(
         21,
         LogLevel.Information,
-        "Took over from {Former}, which stopped answering. Writes waited at most {Waited}"
+        "Took over from {Former}, which stopped answering. The takeover took at most {Waited}"
     )]
     public static partial void TookOver(this ILogger log, string former, TimeSpan waited);
 

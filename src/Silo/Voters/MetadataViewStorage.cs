@@ -59,7 +59,7 @@ public sealed partial class MetadataViewStorage(MetadataClient metadata, TimePro
         ProposalReply reply = await CallVotersAsync(() => metadata.ChangeAsync(change));
         if (reply.Outcome == ProposalOutcome.Unknown)
         {
-            throw new IOException("The view may have been stored, and was changed again since.");
+            throw new IOException("The voters did not confirm the new view, so it may or may not be stored.");
         }
 
         return reply.Outcome == ProposalOutcome.Done;

@@ -276,6 +276,7 @@ public sealed partial class RedisImportTests
         CliRun run = await ImportAsync(redis.Port, node.RedisPort, "--replace", "--dry-run");
 
         AssertRun(run, ExitCode.Success, "1\t0\t0\t2\n", "2 keys would be deleted in the target");
+        Assert.Contains("a dry run, so nothing was copied", run.Error, StringComparison.Ordinal);
         Assert.Matches("CONFIG SET notify-keyspace-events 'xE' .* lacks the events 'm'", run.Error);
         Assert.Matches("maxmemory-policy allkeys-lru; .*Redis:EvictableDatabases", run.Error);
         Assert.Equal(["[old 1 2]"], await SendAsync(node.RedisPort, "MGET both one two"));

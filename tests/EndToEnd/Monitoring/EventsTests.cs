@@ -18,7 +18,7 @@ public sealed class EventsTests
         (string lost, string next) = (before.Primary!, before.Secondary!);
         cluster[lost].Kill();
         string took = await WaitForAsync(cluster, gateway.Http, "took-over", $"{next} took over from {lost}");
-        Assert.Matches($"{lost} stopped answering; writes waited up to [0-9.]+ (s|min)", took);
+        Assert.Matches($"{lost} stopped answering; the takeover took up to [0-9.]+ (s|min)", took);
         await WaitForAsync(cluster, gateway.Http, "lost", $"{lost} is lost");
         await cluster.StartAgainAsync();
         await WaitForAsync(cluster, gateway.Http, "joined", $"{lost} joined the cluster");

@@ -127,7 +127,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     }
 
     // Records a view that the registry has created. Records nothing for a failover to the secondary. The new primary
-    // records a failover with TookOver, because it knows how long writes waited.
+    // records a failover with TookOver, because it knows how long the takeover took.
     internal void NewView(MasterView? former, MasterView view, string reason)
     {
         if (former is not null && former.Timeline != view.Timeline)
@@ -169,7 +169,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         Warning(
             "took-over",
             $"{node} took over from {formerPrimary}",
-            $"{formerPrimary} stopped answering; writes waited up to {FormatDuration(waited)}; {InSyncRule(node)}"
+            $"{formerPrimary} stopped answering; the takeover took up to {FormatDuration(waited)}; {InSyncRule(node)}"
         );
 
     internal void ReceivedRole(string formerPrimary) =>
