@@ -18,6 +18,18 @@ public sealed class ConfigurationTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    public void The_order_of_the_addresses_comes_from_the_section()
+    {
+        AddressOrder? order = null;
+
+        new ConfigurationBuilder()
+            .AddInMemoryCollection([new("Diststore:AddressOrder", "AsListed")])
+            .AddDiststore("flags/", options => order = options.Client.AddressOrder);
+
+        Assert.Equal(AddressOrder.AsListed, order);
+    }
+
+    [Fact]
     public async Task Options_follow_the_keys_with_the_prefix()
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();

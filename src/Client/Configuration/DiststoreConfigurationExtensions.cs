@@ -16,8 +16,8 @@ public static class DiststoreConfigurationExtensions
     /// <param name="builder">The configuration. Sources that are added later override the cluster's values.</param>
     /// <param name="prefix">The key prefix. It must end with a slash.</param>
     /// <param name="configure">
-    /// Changes the options. By default the addresses, the bearer token and the certificate files come from the section
-    /// <c>Diststore</c> of the sources that were added before.
+    /// Changes the options. By default the addresses, their order, the bearer token and the certificate files come from
+    /// the section <c>Diststore</c> of the sources that were added before.
     /// </param>
     /// <exception cref="ArgumentException">The prefix or an option is invalid.</exception>
     /// <exception cref="InvalidOperationException">
@@ -66,6 +66,11 @@ public static class DiststoreConfigurationExtensions
         foreach (IConfigurationSection address in section.GetSection(nameof(client.Addresses)).GetChildren())
         {
             client.AddAddresses(address.Value ?? "");
+        }
+
+        if (section[nameof(client.AddressOrder)] is { } order)
+        {
+            client.AddressOrder = Enum.Parse<AddressOrder>(order, ignoreCase: true);
         }
 
         client.Token = section[nameof(client.Token)];
