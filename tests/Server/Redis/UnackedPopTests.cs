@@ -281,8 +281,10 @@ public sealed class UnackedPopTests
         await WaitUntilHeldAsync(time);
         if (write == "is abandoned")
         {
+            // The write counts as abandoned only if it still waits when the server handles the close.
             other.Dispose();
-            await Eventually.TrueAsync(() => !group.AbandonedWrites.IsCompleted);
+            await Eventually.TrueAsync(() => group.LastFailure.Age(time) < TimeSpan.MaxValue);
+            Assert.False(group.AbandonedWrites.IsCompleted);
         }
 
         mayEnd.SetResult();
