@@ -51,11 +51,11 @@ public sealed class AvailabilityTests : IDisposable
         await WaitForStatusAsync(node.Http, new WriteStatus("quota-reached", true, 1), () => node.Tail);
         Assert.Equal(507, (await node.Http.PutAsync("more", "1")).Status);
         await node.Http.PutUntilDoneAsync("large", value, () => node.Tail); // does not grow the data
-        await WaitForEventAsync(node.Http, "as much as Data:MaxBytes allows");
+        await node.Http.WaitForEventAsync("as much as Data:MaxBytes allows");
 
         await node.Http.PutUntilDoneAsync("first", null);
         await WaitForStatusAsync(node.Http, new WriteStatus(null, true, 1), () => node.Tail);
-        await WaitForEventAsync(node.Http, "has room for all writes again");
+        await node.Http.WaitForEventAsync("has room for all writes again");
         Assert.True((await node.Http.PutAsync("more", "1")).Status is 200 or 201 or 204);
     }
 
@@ -100,12 +100,6 @@ public sealed class AvailabilityTests : IDisposable
             await WaitForStatusAsync(http, expected, cluster.Tails);
         }
     }
-
-    private static Task WaitForEventAsync(HttpApi http, string words) =>
-        Eventually.TrueAsync(
-            async () => (await http.FetchAsync("/v1/events")).Text.Contains(words, StringComparison.Ordinal),
-            what: words
-        );
 
     private Task WaitForStatusAsync(HttpApi http, WriteStatus expected, Func<string> explain) =>
         Eventually.TrueAsync(

@@ -45,9 +45,7 @@ public sealed partial class RestartTests
         await cluster.StartAgainAsync();
         await third.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
         await third.WaitForLogAsync("A master answers again");
-        await Eventually.TrueAsync(async () =>
-            (await third.Http.FetchAsync("/v1/events")).Text.Contains("master answers again", StringComparison.Ordinal)
-        );
+        await third.Http.WaitForEventAsync("A master answers again");
 
         // On a slow machine, a master that has just started may fall silent once more.
         string outage = third.Output[..third.Output.IndexOf("A master answers again", StringComparison.Ordinal)];

@@ -161,6 +161,13 @@ internal sealed class HttpApi : IDisposable
             Eventually.Timeout
         );
 
+    /// <summary>Waits until the list of events contains a text.</summary>
+    public Task WaitForEventAsync(string words) =>
+        Eventually.TrueAsync(
+            async () => (await FetchAsync("/v1/events")).Text.Contains(words, StringComparison.Ordinal),
+            what: words
+        );
+
     /// <summary>Posts until the write is acknowledged. Retries after 503 only.</summary>
     public Task PostUntilDoneAsync(string key, string value, Func<string>? explain = null) =>
         Eventually.TrueAsync(
