@@ -11,7 +11,8 @@ replicas: 3
 # The name of a Secret of your own, with the keys that README.md lists. Empty: the chart generates one.
 existingSecret: ""
 
-# Settings of docs/reference/settings.md, such as {"Data:MaxBytes": "4GiB"}. The default is a quarter of storage.size.
+# Settings of docs/reference/settings.md, such as {"Data:MaxBytes": "4GiB"}.
+# Unless you set it here, the quota Data:MaxBytes is a quarter of storage.size.
 settings: {}
 # Further environment variables, as in a container's spec.
 env: []
