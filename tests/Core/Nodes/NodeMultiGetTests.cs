@@ -27,7 +27,15 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     private Node _node = null!;
     private bool _isTold;
 
-    public Task InitializeAsync() => StartAsync(TimeSpan.FromMilliseconds(500));
+    // The node's waits are multiples of the reply timeout. With a short one, a busy machine would reach them.
+    public Task InitializeAsync() => StartAsync(replyTimeout: Deadline);
+
+    // For the tests in which the primary never answers, and the node has to give up.
+    private async Task RestartWithShortTimeoutAsync()
+    {
+        await _node.StopAsync();
+        await StartAsync(replyTimeout: TimeSpan.FromMilliseconds(500));
+    }
 
     private async Task StartAsync(TimeSpan replyTimeout)
     {
@@ -177,6 +185,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     [Fact]
     public async Task An_unknown_key_fails_the_read_and_is_named()
     {
+        await RestartWithShortTimeoutAsync();
         await ReadAsync(default, "first");
         _pair.OnFetch = static _ => throw new TimeoutException();
         MultiGetResult result = await _node
@@ -205,6 +214,12 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             ReadOutcome.Busy,
             (await _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))).Read.Outcome
         );
+    }
+
+    [Fact]
+    public async Task A_strong_read_that_finds_no_primary_is_unavailable()
+    {
+        await RestartWithShortTimeoutAsync();
         _pair.OnSnapshot = _ => Refusal.NotPrimary(_pair.View);
         MultiGetResult nobody = await _node
             .ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))
@@ -340,9 +355,6 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     [Fact]
     public async Task A_delete_by_prefix_that_is_rejected_midway_reports_the_deleted_keys()
     {
-        // After twice the reply timeout, a delete returns what it has done. A busy machine must not get there.
-        await _node.StopAsync();
-        await StartAsync(Deadline);
         var limits = new List<int>();
         var replies = new Queue<PrefixDeleteReply>([
             new PrefixDeleteReply(
@@ -409,6 +421,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     [Fact]
     public async Task The_number_of_waiting_reads_is_limited()
     {
+        await RestartWithShortTimeoutAsync();
         _pair.OnSnapshot = static _ => throw new TimeoutException();
         Task<MultiGetResult>[] asked =
         [
