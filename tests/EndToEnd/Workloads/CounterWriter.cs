@@ -27,8 +27,6 @@ internal sealed class CounterWriter : IAsyncDisposable
 
     private CounterWriter(Func<string, Task<string>> increment, Wire? connection = null)
     {
-        // Tests block threads while they start processes. That must not look like a pause of the server.
-        ThreadPool.SetMinThreads(workerThreads: 32, completionPortThreads: 1);
         _connection = connection;
         _loop = Task.Run(() => RunAsync(increment));
     }
