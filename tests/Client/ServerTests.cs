@@ -465,7 +465,13 @@ public sealed partial class ServerTests : IAsyncLifetime
     [InlineData("another", DiststoreProblem.Unauthorized)]
     public async Task A_long_value_that_is_refused_is_not_sent_again_and_again(string token, string problem)
     {
-        using DiststoreClient client = Client(options => options.Token = token);
+        using DiststoreClient client = Client(options =>
+        {
+            options.Token = token;
+
+            // By default, the upload begins after a second without an answer, and the refusal can then be lost.
+            options.ConfigureHandler = static handler => handler.Expect100ContinueTimeout = Eventually.Timeout;
+        });
         var refused = await Assert.ThrowsAsync<DiststoreRequestException>(() =>
             client.PutAsync("k", new byte[32 << 20])
         );

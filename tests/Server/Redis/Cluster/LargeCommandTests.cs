@@ -116,7 +116,11 @@ public sealed class LargeCommandTests
     [Fact]
     public async Task A_pop_does_not_time_out_while_its_long_job_waits_for_another_large_command()
     {
-        await using RedisTestServer server = await StartAsync(maxValueBytes: 16 * MiB);
+        // The clock stands still, because any attempt that is delayed ends with the timeout of its pop.
+        await using RedisTestServer server = await StartAsync(
+            portTime: new TestTime { HasSystemTimers = true },
+            maxValueBytes: 16 * MiB
+        );
         using Wire first = await server.ConnectAsync();
         using Wire second = await server.ConnectAsync();
         string job = new('a', 9 * MiB);

@@ -265,7 +265,7 @@ public sealed class KeyEventTests
                     }
 
                     Reply<MessageReply> reply = await node.CallBrokerAsync(request);
-                    Array.ForEach(reply.Value!.Messages ?? [], arrived.Enqueue);
+                    Array.ForEach(reply.Value?.Messages ?? [], arrived.Enqueue);
                     return reply;
                 },
             }
