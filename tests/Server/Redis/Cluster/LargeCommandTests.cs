@@ -21,6 +21,13 @@ public sealed class LargeCommandTests
         "local v = ('x'):rep(1024):rep(1024) for i = 1, ARGV[1] do redis.call('set', 'k' .. i, v) end "
         + "return redis.call('incr', 'runs')";
 
+    private static readonly WriteResult BehindLargeWrite = new(
+        WriteOutcome.Busy,
+        Version: default,
+        Node: "",
+        IsBehindLargeWrite: true
+    );
+
     private readonly LargeGate _gate = new();
 
     [Fact]
@@ -50,10 +57,15 @@ public sealed class LargeCommandTests
         static string SetKeys(int count) => Eval($"for i = 1, {count} do redis.call('set', i, 1) end return {count}");
     }
 
-    [Fact]
-    public async Task A_script_with_many_constants_is_loaded_as_a_large_command()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(2)]
+    public async Task A_script_with_many_constants_is_loaded_as_a_large_command(int refusals)
     {
-        await using RedisTestServer server = await StartAsync(nodeTime: new TestTime { HasSystemTimers = true });
+        await using RedisTestServer server = await StartAsync(
+            nodeTime: new TestTime { HasSystemTimers = true },
+            store: BehindAnotherLargeCommand(refusals)
+        );
         using Wire client = await server.ConnectAsync();
         int count = CommandLimits.Normal.LuaTableKeys + 100;
         string script = string.Concat(Enumerable.Range(1, count).Select(static i => $"last='{i}';"));
@@ -118,17 +130,18 @@ public sealed class LargeCommandTests
     {
         // The clock stands still, because any attempt that is delayed ends with the timeout of its pop.
         await using RedisTestServer server = await StartAsync(
+            store: BehindAnotherLargeCommand(refusals: 2),
             portTime: new TestTime { HasSystemTimers = true },
             maxValueBytes: 16 * MiB
         );
-        using Wire first = await server.ConnectAsync();
-        using Wire second = await server.ConnectAsync();
+        using Wire worker = await server.ConnectAsync();
         string job = new('a', 9 * MiB);
-        await first.SendAsync($"RPUSH jobs {job}", $"RPUSH jobs {job}");
+        await worker.AskAsync($"RPUSH jobs {job}");
 
-        string[] replies = await Task.WhenAll(first.AskAsync("BLPOP jobs 0.001"), second.AskAsync("BLPOP jobs 0.001"));
+        string reply = await worker.AskAsync("BLPOP jobs 0.001");
 
-        Assert.All(replies, reply => Assert.Equal($"[jobs {job}]".Length, reply.Length));
+        Assert.Equal($"[jobs {job}]".Length, reply.Length);
+        Assert.Equal(1, _gate.LargeRuns);
     }
 
     [Fact]
@@ -344,7 +357,7 @@ public sealed class LargeCommandTests
                 }
 
                 await node.WriteAsync(new Write("done", [1]));
-                return new WriteResult(WriteOutcome.Busy, Version: default, Node: "", IsBehindLargeWrite: true);
+                return BehindLargeWrite;
             },
         });
         using Wire client = await server.ConnectAsync();
@@ -439,6 +452,16 @@ public sealed class LargeCommandTests
     private static string Eval(string script) => $"EVAL {Wire.Quote(script)} 0";
 
     private static string FillOf(int mebibytes) => $"{Eval(Fill)} {mebibytes}";
+
+    // Refuses the first large writes, as the primary does while it runs another one.
+    private static Func<Node, IDiststore> BehindAnotherLargeCommand(int refusals) =>
+        node => new SlowStore(node)
+        {
+            OnWrite = async request =>
+                request.IsLarge && Interlocked.Decrement(ref refusals) >= 0
+                    ? BehindLargeWrite
+                    : await node.WriteAsync(request),
+        };
 
     private Task<RedisTestServer> StartAsync(
         TimeSpan? maxTime = null,
