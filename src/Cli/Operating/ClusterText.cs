@@ -120,7 +120,7 @@ internal static class ClusterText
         {
             { WritesRefusedBecause: { } because } => $"Writes are refused{epoch}: {because}.",
             { Masters: null } => "There are no masters yet. The first request elects them.",
-            _ => $"Writes are taken{epoch}.",
+            _ => $"Writes are accepted{epoch}.",
         };
 
         // The line about the failover is left out if the first line has given the same reason already.

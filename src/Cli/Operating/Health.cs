@@ -52,10 +52,13 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             return new Health(HealthLevel.Warning, warnings);
         }
 
-        return new Health(
-            HealthLevel.Ok,
-            [$"{ClusterText.DescribeMasters(state)}; {DescribeNodes(state.Nodes.Count)}"]
-        );
+        List<string> findings = [$"{ClusterText.DescribeMasters(state)}; {DescribeNodes(state.Nodes.Count)}"];
+        if (expected.Gateways > 0)
+        {
+            findings.Add(readyGateways == 1 ? "1 gateway is ready" : $"{readyGateways} gateways are ready");
+        }
+
+        return new Health(HealthLevel.Ok, findings);
     }
 
     private static string DescribeNodes(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";
@@ -84,7 +87,11 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         // If writes are refused for the same reason, FindErrors has reported that reason already.
         if (lacksFailover && !AreWritesRefusedBecauseOf(state, state.NoFailoverBecause!))
         {
-            yield return $"no failover is possible: {state.NoFailoverBecause}";
+            // Otherwise an operator would conclude that a failover has failed, just after it or while it is under way.
+            bool acceptsWrites = state is { Masters: not null, WritesRefusedBecause: null };
+            yield return acceptsWrites
+                ? $"writes go on, but no failover is possible: {state.NoFailoverBecause}"
+                : $"the cluster cannot survive another failure: {state.NoFailoverBecause}";
         }
 
         if (state.Masters is { } masters)
@@ -99,7 +106,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
                 yield return $"{learner} is still syncing";
             }
 
-            // If lacksFailover is true, the finding "no failover is possible" covers this problem already.
+            // If lacksFailover is true, the finding about the failover covers this problem already.
             if (!lacksFailover && masters.InSync.Count < expectedMasters)
             {
                 yield return masters.InSync.Count == 1

@@ -123,8 +123,8 @@ internal sealed class RedisImportRun(RedisServer source, RedisServer target, Ter
         if (targetHasKeys && !Replaces)
         {
             throw Refusal(
-                $"{target.Name} is not empty; --replace overwrites or deletes its keys, "
-                    + "and --replace --dry-run shows what it would delete"
+                $"{target.Name} is not empty. Delete its keys, or add --replace to overwrite or delete them; "
+                    + "--replace --dry-run shows what that would delete"
             );
         }
     }

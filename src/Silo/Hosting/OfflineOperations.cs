@@ -56,7 +56,8 @@ internal static class OfflineOperations
         if (settings.Cluster.Join.Count == 0)
         {
             throw new ConfigurationException(
-                "Cluster:Join is not set, so the voters are unknown. Name the node's settings with --config FILE."
+                "This command finds the voters in the settings of a node, but has found no Cluster:Join. "
+                    + "Name the node's settings file with --config FILE."
             );
         }
 

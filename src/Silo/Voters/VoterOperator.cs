@@ -101,7 +101,10 @@ public sealed class VoterOperator : IDisposable
         }
         catch (MetadataUnavailableException exception)
         {
-            throw new ConfigurationException($"The voters cannot do this now: {exception.Message}.");
+            string reason = exception.Message.TrimEnd('.');
+            throw new ConfigurationException(
+                $"The voters cannot do this now: {reason}. If a machine is only busy, run the command again."
+            );
         }
     }
 

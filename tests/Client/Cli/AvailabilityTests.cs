@@ -219,7 +219,7 @@ public sealed class AvailabilityTests
 
         CliRun shown = await CliRun.OfAsync(server, "cluster", "-o", "table");
         Assert.Matches(
-            now.IsWritable ? "^Writes are taken" : $"^Writes are refused.*: {Regex.Escape(now.Reason!)}\\.",
+            now.IsWritable ? "^Writes are accepted" : $"^Writes are refused.*: {Regex.Escape(now.Reason!)}\\.",
             shown.Output
         );
         CliRun check = await CliRun.OfAsync(server, "check");

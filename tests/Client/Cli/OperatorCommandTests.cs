@@ -43,7 +43,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         );
 
         string table = (await CliRun.OfAsync(_server, "cluster", "-o", "table")).Output;
-        Assert.StartsWith("Writes are taken, epoch 4.", table, StringComparison.Ordinal);
+        Assert.StartsWith("Writes are accepted, epoch 4.", table, StringComparison.Ordinal);
         Assert.Contains("syncing, has 45 % of the keys", table, StringComparison.Ordinal);
         Assert.Contains("missing since 2026-01-02T03:04:05.000Z", table, StringComparison.Ordinal);
         Assert.Contains("\nNODE  ROLE     STATE  ", table, StringComparison.Ordinal);
@@ -77,7 +77,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         {
             // On a busy machine the first response can be late. The two outputs then come in the other order.
             string shown = Encoding.UTF8.GetString(output.ToArray());
-            if (!shown.Contains("Writes are taken, epoch 4.", StringComparison.Ordinal))
+            if (!shown.Contains("Writes are accepted, epoch 4.", StringComparison.Ordinal))
             {
                 return Healthy();
             }
@@ -145,23 +145,23 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         await WarnsAsync(
             () => Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1)),
-            "no failover is possible: only a is in sync"
+            "writes go on, but no failover is possible: only a is in sync"
         );
         await WarnsAsync(
             () => Of("a", "b", false, [], Live("a", NodeRole.Primary, 1, 1), Live("b", NodeRole.Learner, 1, 1)),
-            "no failover is possible: only a is in sync; b is still syncing"
+            "writes go on, but no failover is possible: only a is in sync; b is still syncing"
         );
         await WarnsAsync(
             () => Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1)),
-            "no failover is possible: only a is in sync; b is missing since 2026-01-02T03:04:05.000Z"
+            "writes go on, but no failover is possible: only a is in sync; b is missing since 2026-01-02T03:04:05.000Z"
         );
         await WarnsAsync(
             () => Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1)).WithMaintenance(),
-            "no failover is possible: only a is in sync; b is in maintenance since 2026-01-02T03:04:05.000Z"
+            "writes go on, but no failover is possible: only a is in sync; b is in maintenance since 2026-01-02T03:04:05.000Z"
         );
         await WarnsAsync(
             () => Healthy().With(static seen => seen with { Registry = RegistryState.Silent }),
-            "no failover is possible: the registry does not answer: its storage is down, or the node that ran it has failed",
+            "writes go on, but no failover is possible: the registry does not answer: its storage is down, or the node that ran it has failed",
             "--masters",
             "1"
         );
@@ -207,6 +207,14 @@ public sealed class OperatorCommandTests : IAsyncLifetime
                 "CRITICAL: writes are refused: the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node.\n"
             ),
             Said(await CliRun.OfAsync(_server, "check"))
+        );
+        _server.Store.Status = () =>
+            Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1))
+                .With(static seen => seen with { Primary = PrimaryProblems.QuotaReached });
+        Assert.EndsWith(
+            "; the cluster cannot survive another failure: only a is in sync.\n",
+            (await CliRun.OfAsync(_server, "check")).Output,
+            StringComparison.Ordinal
         );
         _server.Store.Status = () => Healthy() with { Masters = null };
         CliRun none = await CliRun.OfAsync(_server, "check");

@@ -42,7 +42,7 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
             && metrics == $"{(status.Refused is null ? 1 : 0)} {(status.IsRegistryReachable ? 1 : 0)} {status.InSync}"
             && (
                 because is null
-                    ? code < 2 && shown.StartsWith("Writes are taken", StringComparison.Ordinal)
+                    ? code < 2 && shown.StartsWith("Writes are accepted", StringComparison.Ordinal)
                     : code == 2
                         && check.Contains(because, StringComparison.Ordinal)
                         && shown.Contains(because, StringComparison.Ordinal)

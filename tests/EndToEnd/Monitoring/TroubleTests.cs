@@ -58,7 +58,7 @@ public sealed class TroubleTests(ITestOutputHelper output) : IAsyncLifetime
         using var end = new CancellationTokenSource();
         Task load = LoadAsync(_cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)), end.Token);
 
-        await ExpectAsync("healthy", check: "^OK: ", page: "Every write is on two nodes");
+        await ExpectAsync("healthy", check: "^OK: .*; 1 gateway is ready.$", page: "Every write is on two nodes");
         await PanelAsync("Writes behind the primary", static lag => lag is [< 100]);
         await PanelAsync("Share of hits", static share => share is [> 0.9]);
         await PanelAsync("Errors by kind", static rates => rates.Length >= 3 && rates.Max() == 0);
