@@ -17,8 +17,7 @@ internal static class SentinelWriter
 
     public static async Task RunProgramAsync(string token, string port, string[] hosts)
     {
-        // The library blocks threads of the pool while it asks the Sentinels, and their replies need further threads.
-        ThreadPool.SetMinThreads(workerThreads: 32, completionPortThreads: 1);
+        // The guide also raises the pool's minimum to 32 threads. Here, tests/Directory.Build.targets does that.
         string addresses = string.Join(',', hosts.Select(host => $"{host}:{port}"));
         var options = ConfigurationOptions.Parse($"{addresses},password={token},{Options}");
         options.BacklogPolicy = BacklogPolicy.FailFast;
