@@ -87,7 +87,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         // If writes are refused for the same reason, FindErrors has reported that reason already.
         if (lacksFailover && !AreWritesRefusedBecauseOf(state, state.NoFailoverBecause!))
         {
-            // Otherwise an operator would conclude that a failover has failed, just after it or while it is under way.
+            // During a failover or just after it, "no failover is possible" alone would read as if it had failed.
             bool acceptsWrites = state is { Masters: not null, WritesRefusedBecause: null };
             yield return acceptsWrites
                 ? $"writes go on, but no failover is possible: {state.NoFailoverBecause}"
