@@ -22,22 +22,23 @@ internal sealed partial record Transcript(string Commands, string Shown)
 {
     private const string CtrlC = "^C\n";
 
+    // For all commands together. A page can start several workers, each of which takes long on a loaded machine.
+    private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(3);
+
     // The first two functions make the programs print as they do in a terminal. stop_after prints the first lines of a
-    // program, stops it, and waits for its end.
-    private const string Functions = """
+    // program, kills it with its children, and waits for their end. For that, timeout gives them a process group.
+    // SIGTERM is not enough: Celery 5.2 sometimes ignores it just after a task has begun, also with Redis.
+    private static readonly string Functions = $$"""
         curl() { command curl --no-progress-meter "$@"; }
         redis-cli() { command redis-cli --no-raw "$@"; }
         stop_after() {
-          exec 3< <(exec "${@:2}" 2>&1)
+          exec 3< <(exec timeout --signal=KILL {{Deadline.TotalSeconds}} "${@:2}" 2>&1)
           head -n "$1" <&3
-          kill $!
+          kill -KILL -- -$!
           cat <&3 >/dev/null
         }
         trap 'kill $(jobs -p) 2>/dev/null' EXIT
         """;
-
-    // For all commands together. A page can start several workers, each of which takes long on a loaded machine.
-    private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(3);
 
     /// <summary>Reads the blocks of a page, or of a part of one.</summary>
     public static Transcript Read(string markdown)
