@@ -29,7 +29,7 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
 
         if (change.LearnerReason is { } learnerReason)
         {
-            events.LearnerElected(change.Next.Other!.Name, learnerReason);
+            events.LearnerElected(change.Next.Other!.Name, change.Next.Primary.Name, learnerReason);
         }
 
         _elections.OnSuccess();

@@ -19,6 +19,7 @@ public sealed class EventsTests
         cluster[lost].Kill();
         string took = await WaitForAsync(cluster, gateway.Http, "took-over", $"{next} took over from {lost}");
         Assert.Matches($"{lost} stopped answering; the takeover took up to [0-9.]+ (s|min)", took);
+        await WaitForAsync(cluster, gateway.Http, "second-master", $"beside the primary {next}");
         await WaitForAsync(cluster, gateway.Http, "lost", $"{lost} is lost");
         await cluster.StartAgainAsync();
         await WaitForAsync(cluster, gateway.Http, "joined", $"{lost} joined the cluster");

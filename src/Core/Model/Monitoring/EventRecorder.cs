@@ -150,10 +150,12 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         }
     }
 
-    internal void LearnerElected(string learner, string reason) =>
-        record(
-            new("second-master", EventLevel.Info, $"{learner} becomes the second master", reason) { Node = learner }
-        );
+    // The text names the primary, because in a failover this event precedes that of TookOver.
+    internal void LearnerElected(string learner, string primary, string reason)
+    {
+        string text = $"{learner} is chosen as the second master, beside the primary {primary}";
+        record(new("second-master", EventLevel.Info, text, reason) { Node = learner });
+    }
 
     internal void NotElected(string reason) => Bad(RegistryKind, "No masters can be elected", reason);
 
