@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
+using Diststore.Tests.Common.Http;
 
 namespace Diststore.Tests.Common;
 
@@ -438,12 +439,14 @@ internal static class VerbScenarios
             deadline.Token
         );
         await stream.WriteAsync(body, deadline.Token);
-        using var answer = new MemoryStream();
-        await stream.CopyToAsync(answer, deadline.Token);
-        string text = Encoding.UTF8.GetString(answer.ToArray());
-        int end = text.IndexOf("\r\n\r\n", StringComparison.Ordinal);
-        return end < 0
-            ? (0, text, "")
-            : (int.Parse(text.AsSpan(9, 3), CultureInfo.InvariantCulture), text[..end], text[(end + 4)..]);
+        using var received = new MemoryStream();
+        await stream.CopyToAsync(received, deadline.Token);
+        if (received.Length == 0)
+        {
+            return (0, "", "");
+        }
+
+        Answer answer = Answer.Parse(received.ToArray());
+        return (answer.Status, answer.Headers, answer.Body);
     }
 }

@@ -59,9 +59,8 @@ internal sealed class Description
             : $"{method} {path} {answer.Status} has no {type} in the description";
     }
 
-    // One document per line. Other lines are the sizes of chunks.
-    private static IEnumerable<string> Documents(string type, string body) =>
-        type == "application/x-ndjson" ? body.Split('\n').Where(static line => line.StartsWith('{')) : [body];
+    private static string[] Documents(string type, string body) =>
+        type == "application/x-ndjson" ? body.Split('\n', StringSplitOptions.RemoveEmptyEntries) : [body];
 
     private string PathOf(string path) =>
         _root["paths"]![path] is not null

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
@@ -174,10 +175,46 @@ public sealed record Answer(int Status, string Headers, string Body)
             all.Write(buffer, 0, read);
         }
 
-        string text = Encoding.UTF8.GetString(all.ToArray());
-        int end = text.IndexOf("\r\n\r\n", StringComparison.Ordinal);
-        Assert.True(end > 0, $"no HTTP answer: {text}");
-        return new Answer(int.Parse(text.AsSpan(9, 3), provider: null), text[..end], text[(end + 4)..]);
+        return Parse(all.ToArray());
+    }
+
+    /// <summary>Parses a response with whole headers. Decodes a chunked body.</summary>
+    public static Answer Parse(ReadOnlySpan<byte> response)
+    {
+        int end = response.IndexOf("\r\n\r\n"u8);
+        Assert.True(end > 0, $"no HTTP answer: {Encoding.UTF8.GetString(response)}");
+        string headers = Encoding.UTF8.GetString(response[..end]);
+        ReadOnlySpan<byte> body = response[(end + 4)..];
+        if (headers.Contains("\r\nTransfer-Encoding: chunked", StringComparison.Ordinal))
+        {
+            body = JoinChunks(body);
+        }
+
+        return new Answer(int.Parse(headers.AsSpan(9, 3), provider: null), headers, Encoding.UTF8.GetString(body));
+    }
+
+    // Returns the data of the chunks (RFC 9112, section 7.1). If the body was cut, returns the part that has arrived.
+    private static byte[] JoinChunks(ReadOnlySpan<byte> body)
+    {
+        var data = new MemoryStream();
+        while (true)
+        {
+            int lineLength = body.IndexOf("\r\n"u8);
+            if (lineLength < 0)
+            {
+                return data.ToArray();
+            }
+
+            int size = int.Parse(body[..lineLength], NumberStyles.AllowHexSpecifier, provider: null);
+            body = body[(lineLength + 2)..];
+            data.Write(body[..Math.Min(size, body.Length)]);
+            if (size == 0 || body.Length < size + 2)
+            {
+                return data.ToArray();
+            }
+
+            body = body[(size + 2)..];
+        }
     }
 
     // Reads up to Content-Length. After a rejected body the server does not close the connection at once.

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using System.Text.RegularExpressions;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Tests.Common.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -23,6 +24,24 @@ public sealed class MetricsTests
         // The end of one node leaves another's as they are, also where both live in one process.
         await second.DisposeAsync();
         Assert.Matches($"(?m)^{name}_total\\{{.*node=\"a\".*\\}} 3", (await first.SendAsync("GET", "/metrics")).Body);
+    }
+
+    // The exporter sends chunks of 64 KiB. Any test can get several, because a server shows all meters of its process.
+    [Fact]
+    public async Task Metrics_that_need_several_chunks_arrive_in_whole_lines()
+    {
+        const int Series = 1000;
+        await using TestServer server = await TestServer.StartAsync();
+        Meter meter = server.Services.GetRequiredService<IMeterFactory>().CreateFor("many", "Diststore.Test");
+        Counter<long> counter = meter.CreateCounter<long>("padded");
+        for (int number = 0; number < Series; number++)
+        {
+            counter.Add(1, NodeMeters.TagOf($"{number:D100}"));
+        }
+
+        Answer answer = await server.SendAsync("GET", "/metrics");
+
+        Assert.Equal(Series, Regex.Count(answer.Body, @"(?m)^padded_total\{.*\} 1$"));
     }
 
     [Fact]
