@@ -1,6 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Settings;
 using Diststore.Tests.Common.Http;
@@ -252,21 +250,6 @@ public sealed class AccessTests : IAsyncLifetime
         Assert.Equal("", _server.Log.TakeErrors());
     }
 
-    private async Task<Answer> SendHeadersAsync(string request)
-    {
-        using var client = new TcpClient();
-        await client.ConnectAsync(IPAddress.Loopback, _server.Port);
-        NetworkStream stream = client.GetStream();
-        await stream.WriteAsync(
-            Encoding.ASCII.GetBytes($"{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-        );
-        var text = new MemoryStream();
-        await stream.CopyToAsync(text);
-        string all = Encoding.UTF8.GetString(text.ToArray());
-        return new Answer(
-            int.Parse(all.AsSpan(9, 3), provider: null),
-            all[..all.IndexOf("\r\n\r\n", StringComparison.Ordinal)],
-            ""
-        );
-    }
+    private Task<Answer> SendHeadersAsync(string request) =>
+        _server.SendAsync($"{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
 }
