@@ -32,7 +32,8 @@ internal sealed partial record Transcript(string Commands, string Shown)
         curl() { command curl --no-progress-meter "$@"; }
         redis-cli() { command redis-cli --no-raw "$@"; }
         stop_after() {
-          exec 3< <(exec timeout --signal=KILL {{Deadline.TotalSeconds}} "${@:2}" 2>&1)
+          local seconds_left=$(({{Deadline.TotalSeconds + 1}} - SECONDS)) # never 0, which would mean no limit
+          exec 3< <(exec timeout --signal=KILL $seconds_left "${@:2}" 2>&1)
           head -n "$1" <&3
           kill -KILL -- -$!
           cat <&3 >/dev/null
@@ -76,7 +77,7 @@ internal sealed partial record Transcript(string Commands, string Shown)
     /// <param name="variables">Environment variables, each as <c>NAME=VALUE</c>.</param>
     public async Task<string> RunAndCompareAsync(string directory, params string[] variables)
     {
-        // The timeout also stops the programs that the shell has started.
+        // The timeout also stops the programs that the shell has started. Those of stop_after have their own.
         string[] limit = ["timeout", "--signal=KILL", $"{Deadline.TotalSeconds}"];
         (_, string output) = await ChildProcess.RunAsync(
             directory,
