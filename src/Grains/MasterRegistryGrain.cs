@@ -41,7 +41,10 @@ internal sealed partial class MasterRegistryGrain(
 
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        var registrySettings = new RegistrySettings(settings.MinInSync, settings.RestartGrace);
+        var registrySettings = new RegistrySettings(settings.MinInSync, settings.RestartGrace)
+        {
+            ReplyTimeout = settings.ReplyTimeout,
+        };
         _registry = new MasterRegistry(views, transport, time, new Random(), logger, registrySettings, events);
 
         // A tick is the registry's periodic check of the masters. The period begins when a tick ends, so ticks never
@@ -83,7 +86,7 @@ internal sealed partial class MasterRegistryGrain(
     public Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence) =>
         _registry.AddToInSyncAsync(epoch, primary, learner, sequence);
 
-    public Task<MasterView?> ReportAsync(long epoch) => _registry.ReportAsync(epoch);
+    public Task<ReportReply> ReportAsync(long epoch, string reporter) => _registry.ReportAsync(epoch, reporter);
 
     public Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence) =>
         _registry.HandOverAsync(epoch, primary, sequence);

@@ -85,11 +85,13 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         NodeServices? services = null
     )
     {
+        var disk = new DiskMonitor(time);
         _context = new NodeContext
         {
             Settings = settings,
             Services = services ?? new NodeServices(),
-            Store = new FailureReportingStore(store, OnReadFailed, OnWriteFailed),
+            Store = new FailureReportingStore(store, disk, OnReadFailed, OnWriteFailed),
+            Disk = disk,
             Transport = transport,
             Scheduler = scheduler,
             Time = time,
@@ -113,7 +115,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             OnDataChanged = OnDataChanged,
         };
         _failure = new NodeFailure(_context, _roleManager, reason => Failed?.Invoke(reason));
-        _locator = new PrimaryLocator(_context, _roleManager.Views);
+        _locator = new PrimaryLocator(_context, _roleManager.Views, _roleManager.Reporter);
         _observer = new ClusterObserver(_context, _roleManager.Views, _locator, PingMemberAsync);
         var monitor = new DatagramMonitor(_context, _roleManager);
         _poller = new InvalidationPoller(_context, _roleManager, _locator, monitor);
@@ -128,12 +130,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, monitor, _gatewayFeed);
         var fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, fetchHandler);
-        var multiGetLimiter = new ConcurrencyLimiter(
-            MultiGet.MaxAtNode,
-            MultiGet.MaxWaiting,
-            settings.ReplyTimeout,
-            time
-        );
+        var multiGets = new ConcurrencyLimiter(MultiGet.MaxAtNode, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
         _reads = new ReadDispatcher(
             _context,
             _roleManager,
@@ -142,7 +139,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _poller,
             new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher),
             new SnapshotBatcher(AskForSnapshotAsync, Name, _locator.Timeout, time),
-            new MultiGet(Name, multiGetLimiter)
+            new MultiGet(Name, multiGets)
         );
 
         // Writes.

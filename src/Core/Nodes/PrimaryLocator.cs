@@ -4,13 +4,9 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>Finds the primary, and reports a failed primary to the registry. Node scheduler only.</summary>
-internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
+internal sealed class PrimaryLocator(NodeContext context, ViewTracker views, FailureReporter reporter)
 {
-    // The minimum time between two reports about the same primary. One report already makes the registry check it.
-    private static readonly TimeSpan ReportPeriod = TimeSpan.FromMilliseconds(250);
-
     private readonly RelaySelector _relays = new(context, views);
-    private LastReport? _lastReport;
 
     /// <summary>True if the registry's last attempt to elect the first masters failed.</summary>
     public bool HasFailedToElect { get; private set; }
@@ -89,48 +85,18 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 
     /// <summary>
     /// Reports the primary of <paramref name="view"/> to the registry, and looks for a relay. Does neither if a newer
-    /// view is known, or if the last report is recent. If the called node has refused the call, pass the view of its
-    /// reply as <paramref name="repliedView"/>; this node adopts that view first.
+    /// view is known. If the called node has refused the call, pass the view of its reply as
+    /// <paramref name="repliedView"/>; this node adopts that view first.
     /// </summary>
     public void OnPrimaryFailed(MasterView view, MasterView? repliedView)
     {
         views.Adopt(repliedView);
-
-        bool isReportDue = IsReportDue(view);
-        if (views.IsNewest(view) && isReportDue)
+        if (views.IsNewest(view))
         {
-            _lastReport = new LastReport(view.Epoch, context.Timestamp, ReportPeriod);
-            context.RunInBackground(ReportAsync(view));
+            reporter.Report(view);
             _relays.OnPrimaryFailed();
         }
     }
-
-    private bool IsReportDue(MasterView view)
-    {
-        if (_lastReport is not { } last || last.Epoch != view.Epoch)
-        {
-            return true;
-        }
-
-        return context.TimeSince(last.Timestamp) >= last.Pause;
-    }
-
-    private async Task ReportAsync(MasterView view)
-    {
-        if (await context.CallRegistryAsync(registry => registry.ReportAsync(view.Epoch)) is { } stored)
-        {
-            views.Adopt(stored);
-        }
-        else
-        {
-            // The node that runs the registry may have failed too. Another call makes Orleans start the registry
-            // elsewhere, so the next report is due after RetryPause, which is shorter than ReportPeriod.
-            _lastReport = new LastReport(view.Epoch, context.Timestamp, NodeContext.RetryPause);
-        }
-    }
-
-    // The next report about the same epoch is due when Pause has passed since Timestamp.
-    private readonly record struct LastReport(long Epoch, long Timestamp, TimeSpan Pause);
 }
 
 /// <summary>The result of one call to a primary: an answer, or the reason why there is none.</summary>

@@ -41,6 +41,13 @@ internal static class FailoverPolicy
             return new FailoverDecision(conflict, detector);
         }
 
+        // Missed pings remove neither of two masters. They only start a comparison, whose loser is then gone.
+        if (view.OtherInSync && !view.InSyncSet.Any(detector.IsGone))
+        {
+            bool hasReplied = detector.Replies.ContainsKey(view.Primary.Name);
+            return new FailoverDecision(hasReplied ? RemoveEndedMaintenances(view, detector) : null, detector);
+        }
+
         // A master counts as alive even if it has missed a ping or two. But a member may be removed from the in-sync
         // set only if the master that stays has replied to the latest ping. So both cases below also check for that
         // reply.
@@ -120,7 +127,7 @@ internal static class FailoverPolicy
     public static bool IsMasterOrInGrace(MasterView view, Guid store) =>
         view.Primary.StoreId == store || view.Other?.StoreId == store || view.RestartGrace?.StoreId == store;
 
-    // The primary has replied. Decides about the secondary, the restart grace or the learner.
+    // The primary has replied. Decides about a secondary that is gone, the restart grace or the learner.
     private static FailoverDecision DecideAboutOtherMaster(
         MasterView view,
         FailureDetector detector,
@@ -129,10 +136,7 @@ internal static class FailoverPolicy
     {
         if (view.OtherInSync)
         {
-            ViewChange? change = detector.IsAlive(view.Other!)
-                ? RemoveEndedMaintenances(view, detector)
-                : NextView(view, view.Primary, detector, "the secondary is lost");
-            return new FailoverDecision(change, detector);
+            return new FailoverDecision(NextView(view, view.Primary, detector, "the secondary is lost"), detector);
         }
 
         if (view.RestartGrace is { } grace && IsStillInGrace(view, grace, detector, settings))

@@ -12,7 +12,10 @@ namespace Diststore.Core.Registry;
 /// </summary>
 internal sealed record FailureDetector
 {
-    /// <summary>A node counts as lost when it has missed this many pings in a row.</summary>
+    /// <summary>
+    /// A node counts as lost when it has missed this many pings in a row. Two masters in sync are compared instead,
+    /// see <see cref="MasterComparison"/>.
+    /// </summary>
     public const int MissedPingsLimit = 3;
 
     // A learner that was dropped is not chosen again for this time.
@@ -21,16 +24,13 @@ internal sealed record FailureDetector
     // A learner without progress for this time is dropped if another node is eligible.
     private static readonly TimeSpan StallLimit = TimeSpan.FromSeconds(10);
 
-    /// <summary>A node that does not reply in this time has missed the ping.</summary>
-    public static readonly TimeSpan PingTimeout = TimeSpan.FromMilliseconds(500);
-
     /// <summary>The observations before the first round.</summary>
     public static FailureDetector None { get; } = new();
 
     /// <summary>The time of the latest replies.</summary>
     public TimeSpan Now { get; private init; }
 
-    /// <summary>The names of the live nodes, as membership lists them.</summary>
+    /// <summary>The names of the live nodes, without a master that has just lost a comparison.</summary>
     public IReadOnlyCollection<string> Members { get; private init; } = [];
 
     /// <summary>The replies to the latest pings, by node name. A node that did not reply has no item.</summary>
@@ -67,8 +67,8 @@ internal sealed record FailureDetector
     // Completed rounds, counted up to MissedPingsLimit.
     private int Rounds { get; init; }
 
-    // The node that WithUnreachable has marked last.
-    private (string Name, TimeSpan Since)? MarkedUnreachable { get; init; }
+    // The view's primary, and the time at which this activation first saw it in that role.
+    private (MasterId Id, TimeSpan Since)? Primary { get; init; }
 
     // Set while no member of the in-sync set of that epoch is alive.
     private (long Epoch, TimeSpan Since)? Outage { get; init; }
@@ -118,7 +118,7 @@ internal sealed record FailureDetector
         {
             CommittedBeforePings = beforePings,
             Committed = afterPings,
-            Heartbeats = HeartbeatsAfter(replies, members, now),
+            Heartbeats = HeartbeatsAfter(replies, members),
             Rounds = Math.Min(Rounds + 1, MissedPingsLimit),
             SomeNodeSilentSince = haveAllReplied ? null : (SomeNodeSilentSince ?? now),
         };
@@ -140,12 +140,6 @@ internal sealed record FailureDetector
         TimeSpan now
     ) => this with { Now = now, Members = members, Replies = replies, CommittedBeforePings = Committed };
 
-    /// <summary>
-    /// Marks a node that has just missed several pings outside the regular rounds. For the next
-    /// <see cref="PingTimeout"/>, rounds skip that node, and the node counts as lost.
-    /// </summary>
-    public FailureDetector WithUnreachable(string name, TimeSpan now) => this with { MarkedUnreachable = (name, now) };
-
     /// <summary>Excludes a master from the choice of learners for a while.</summary>
     public FailureDetector WithBackOff(MasterId master, TimeSpan now)
     {
@@ -162,9 +156,15 @@ internal sealed record FailureDetector
     /// <summary>Restarts the timer of a store's maintenance, because an operator has announced it again.</summary>
     public FailureDetector WithMaintenanceReset(Guid store) => this with { Maintenances = Maintenances.Remove(store) };
 
-    /// <summary>Returns whether the node was marked as unreachable less than <see cref="PingTimeout"/> ago.</summary>
-    public bool IsUnreachable(string name, TimeSpan now) =>
-        MarkedUnreachable is { } unreachable && unreachable.Name == name && now - unreachable.Since < PingTimeout;
+    /// <summary>Returns whether a master has restarted, or is not among the <see cref="Members"/>.</summary>
+    public bool IsGone(MasterId master) =>
+        Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat)
+            ? heartbeat.Reply.Id != master
+            : !Members.Contains(master.Name);
+
+    /// <summary>Returns how long this activation has known a master as the primary.</summary>
+    public TimeSpan PrimaryAge(MasterId primary) =>
+        Primary is { } known && known.Id == primary ? Now - known.Since : TimeSpan.Zero;
 
     /// <summary>
     /// Returns whether that incarnation of a master counts as alive. A master that has missed a ping or two still does.
@@ -229,19 +229,17 @@ internal sealed record FailureDetector
     public TimeSpan RemainingTime(Maintenance maintenance) => maintenance.Duration - (Now - TimerOf(maintenance).Since);
 
     // True if the node is a member, and this activation has not yet run enough rounds to count it as lost.
-    private bool IsTooEarlyToCountAsLost(string name) =>
-        Rounds < MissedPingsLimit && !IsUnreachable(name, Now) && Members.Contains(name);
+    private bool IsTooEarlyToCountAsLost(string name) => Rounds < MissedPingsLimit && Members.Contains(name);
 
     private ImmutableSortedDictionary<string, Heartbeat> HeartbeatsAfter(
         IReadOnlyDictionary<string, PingReply> replies,
-        IReadOnlyCollection<string> members,
-        TimeSpan now
+        IReadOnlyCollection<string> members
     )
     {
         ImmutableSortedDictionary<string, Heartbeat>.Builder next = Heartbeats.ToBuilder();
         foreach ((string name, Heartbeat heartbeat) in Heartbeats)
         {
-            if (!members.Contains(name) || heartbeat.Missed + 1 >= MissedPingsLimit || IsUnreachable(name, now))
+            if (!members.Contains(name) || heartbeat.Missed + 1 >= MissedPingsLimit)
             {
                 next.Remove(name);
             }
@@ -263,6 +261,7 @@ internal sealed record FailureDetector
     private FailureDetector WithTimersFor(MasterView view) =>
         this with
         {
+            Primary = (view.Primary, Now - PrimaryAge(view.Primary)),
             Outage = OutageUnder(view),
             RestartGrace = RestartGraceUnder(view),
             Maintenances = Maintenance.All(view.Maintenance).ToImmutableDictionary(static one => one.StoreId, TimerOf),

@@ -9,9 +9,9 @@ namespace Diststore.Core.Registry;
 
 /// <summary>
 /// The singleton that decides about failover, like Kafka's controller. It pings the nodes
-/// (<see cref="FailureDetector"/>), decides (<see cref="FailoverPolicy"/>), stores the new view by compare-and-swap,
-/// and then announces the view. Only the registry creates views. Two registries on one storage are safe. Not
-/// thread-safe.
+/// (<see cref="FailureDetector"/>), compares the masters if one is late (<see cref="MasterComparison"/>), decides
+/// (<see cref="FailoverPolicy"/>), stores the new view by compare-and-swap, and then announces the view. Only the
+/// registry creates views. Two registries on one storage are safe. Not thread-safe.
 /// </summary>
 public sealed class MasterRegistry : IRegistry
 {
@@ -29,11 +29,15 @@ public sealed class MasterRegistry : IRegistry
     private readonly MasterRegistryLog _log;
     private readonly RegistrySettings _settings;
     private readonly SingleFlight<StoredView> _reads;
-    private readonly SingleFlight<bool> _rounds;
+    private readonly SingleFlight<MasterView?> _rounds;
+    private readonly SingleFlight<MasterView, bool> _checks = new();
+    private readonly FailureTimeouts _timeouts;
     private readonly long _startedAt;
 
-    // By node name: the time of the last successful ping with a disk write, taken when the ping was sent.
-    private readonly Dictionary<string, TimeSpan> _diskCheckedAt = [];
+    private readonly AsyncCondition _masterLost = new();
+    private MasterComparison? _comparison; // the one that is under way
+    private LostMaster? _lost; // set from the end of a comparison until the end of the next round
+    private TimeSpan _nextDiskCheck;
 
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
@@ -42,8 +46,7 @@ public sealed class MasterRegistry : IRegistry
     // to operators.
     private OlderStore? _olderStore;
 
-    private Task? _firstElection;
-    private Task? _primaryCheck;
+    private Task _firstElection = Task.CompletedTask;
 
     /// <summary>Creates a registry.</summary>
     /// <param name="storage">Stores the view.</param>
@@ -69,9 +72,10 @@ public sealed class MasterRegistry : IRegistry
         _log = new MasterRegistryLog(log, events ?? EventRecorder.None);
         _storage = new CheckedViewStorage(storage, () => _detector.Committed, time, _log);
         _settings = settings ?? new RegistrySettings();
+        _timeouts = new FailureTimeouts(_settings.ReplyTimeout);
         _startedAt = time.GetTimestamp();
         _reads = new SingleFlight<StoredView>(storage.ReadAsync);
-        _rounds = new SingleFlight<bool>(RunRoundAsync);
+        _rounds = new SingleFlight<MasterView?>(RunRoundAsync);
     }
 
     /// <summary>The time between two calls of <see cref="TickAsync"/>.</summary>
@@ -80,10 +84,22 @@ public sealed class MasterRegistry : IRegistry
     private TimeSpan Now => _time.GetElapsedTime(_startedAt);
 
     /// <summary>
-    /// Runs one round: pings the nodes, decides, stores and announces. Concurrent callers share a round. Throws
-    /// if the storage cannot be read.
+    /// Runs one round: pings the nodes, decides, stores and announces. Then checks the masters, if one has missed its
+    /// ping or their disks are due. Concurrent callers share a round. Throws if the storage cannot be read.
     /// </summary>
-    public Task TickAsync() => _rounds.NextAsync();
+    public async Task TickAsync()
+    {
+        if (await _rounds.NextAsync() is not { } view)
+        {
+            return;
+        }
+
+        bool haveAllReplied = view.InSyncSet.All(master => _detector.Replies.ContainsKey(master.Name));
+        if ((view.OtherInSync && !haveAllReplied) || Now >= _nextDiskCheck)
+        {
+            await CheckMastersAsync(view, reporter: null);
+        }
+    }
 
     /// <summary>Returns the name of the node on which the registry should run, judging by the latest round.</summary>
     /// <param name="current">The name of the node on which the registry runs now.</param>
@@ -107,7 +123,13 @@ public sealed class MasterRegistry : IRegistry
         MasterView? view = await ReadAsync();
         if (view is null)
         {
-            await JoinOrStartAsync(ref _firstElection, () => ElectFirstAsync(writer));
+            // Concurrent callers share one election.
+            if (_firstElection.IsCompleted)
+            {
+                _firstElection = ElectFirstAsync(writer);
+            }
+
+            await _firstElection;
             view = await ReadAsync();
         }
 
@@ -121,6 +143,16 @@ public sealed class MasterRegistry : IRegistry
         if (stored.View is not { } view || view.Epoch != epoch || view.Primary != primary)
         {
             return stored.View;
+        }
+
+        // The primary repeats its request, so its disk has no deadline.
+        if (view.OtherInSync)
+        {
+            PingReply? reply = await PingAsync(primary.Name);
+            if (reply?.Id != primary || !reply.Disk.HasWritten)
+            {
+                return view;
+            }
         }
 
         if (view.Other is { } other)
@@ -203,79 +235,92 @@ public sealed class MasterRegistry : IRegistry
     }
 
     /// <inheritdoc/>
-    public async Task<MasterView?> ReportAsync(long epoch)
+    public async Task<ReportReply> ReportAsync(long epoch, string reporter)
     {
-        StoredView stored = await _reads.NextAsync();
-        if (stored.View is { } view && view.Epoch == epoch)
+        MasterView? view = await ReadAsync();
+        if (view?.Epoch != epoch)
         {
-            await JoinOrStartAsync(ref _primaryCheck, () => CheckPrimaryAsync(view));
-            stored = await _reads.NextAsync();
+            return new ReportReply(view, HaveBothWritten: false);
         }
 
-        return stored.View;
+        bool haveBothWritten = await CheckMastersAsync(view, reporter);
+        return new ReportReply(haveBothWritten ? view : await ReadAsync(), haveBothWritten);
     }
 
-    // Returns `running` if that task has not completed, and otherwise starts a new task. So concurrent callers share
-    // one execution.
-    private static Task JoinOrStartAsync(ref Task? running, Func<Task> run)
+    // Joins or starts a check of the view's masters. Returns true if there are two, and both have written.
+    private Task<bool> CheckMastersAsync(MasterView view, string? reporter)
     {
-        if (running is null || running.IsCompleted)
+        _nextDiskCheck = Now + DiskCheckPeriod;
+        if (!view.OtherInSync || view.IsSplitBrain)
         {
-            running = RunAsync(run);
+            return _checks.JoinAsync(view, () => CheckOnlyMasterAsync(view), out _);
         }
 
-        return running;
-
-        static async Task RunAsync(Func<Task> run)
+        if (_comparison?.View != view)
         {
-            await Task.Yield(); // so that `running` is set before the task can cause further calls
-            await run();
+            bool isPrimaryNew = _detector.PrimaryAge(view.Primary) < _timeouts.WarmUp;
+            _comparison = new MasterComparison(view, isPrimaryNew, _transport, _timeouts, _time, _log);
         }
+
+        MasterComparison comparison = _comparison;
+        comparison.OnReport(reporter);
+        return _checks.JoinAsync(view, () => CompareAsync(comparison), out _);
     }
 
-    // A node has reported that the primary does not answer. Pings the primary until it replies, at most
-    // MissedPingsLimit times. If the primary's incarnation does not reply, runs a round at once. A ping can fail
-    // immediately, so the pings are RetryPause apart. Otherwise one brief fault could make all pings fail.
-    private async Task CheckPrimaryAsync(MasterView view)
+    // No other node can replace this primary. But if it has restarted, a round elects its new incarnation.
+    private async Task<bool> CheckOnlyMasterAsync(MasterView view)
     {
-        long sentAt = _time.GetTimestamp();
-        PingReply? reply = await PingAsync(view.Primary.Name);
-        for (int missed = 1; missed < FailureDetector.MissedPingsLimit; missed++)
+        if (await PingAsync(view.Primary.Name) is { } reply && reply.Id != view.Primary)
         {
-            if (reply is not null || !_transport.Members.Contains(view.Primary.Name))
+            await _rounds.NextAsync();
+        }
+
+        return false;
+    }
+
+    private async Task<bool> CompareAsync(MasterComparison comparison)
+    {
+        try
+        {
+            if (await comparison.RunAsync() is not { } lost)
             {
-                break;
+                return comparison.HaveBothWritten;
             }
 
-            TimeSpan pause = RetryPause - _time.GetElapsedTime(sentAt);
-            if (pause > TimeSpan.Zero)
+            _lost = lost;
+            _masterLost.NotifyAll();
+            await _rounds.NextAsync();
+            return false;
+        }
+        finally
+        {
+            // A result serves for one round. If that round cannot replace the master, it may recover until the next.
+            if (LostIn(comparison.View) is not null)
             {
-                await Task.Delay(pause, _time);
+                _lost = null;
             }
 
-            sentAt = _time.GetTimestamp();
-            reply = await PingAsync(view.Primary.Name);
+            if (_comparison == comparison)
+            {
+                _comparison = null;
+            }
         }
-
-        if (reply?.Id == view.Primary)
-        {
-            return;
-        }
-
-        if (reply is null)
-        {
-            _detector = _detector.WithUnreachable(view.Primary.Name, Now);
-        }
-
-        await TickAsync();
     }
 
-    // Always returns true: the result has no meaning, but SingleFlight needs one.
-    private async Task<bool> RunRoundAsync()
+    private LostMaster? LostIn(MasterView? view) => _lost?.View == view ? _lost : null;
+
+    // Returns the stored view if the round has kept it, and otherwise null.
+    private async Task<MasterView?> RunRoundAsync()
     {
         StoredView stored = await _storage.ReadAsync();
-        string[] names = [.. _transport.Members.Where(name => !_detector.IsUnreachable(name, Now))];
-        Dictionary<string, PingReply> replies = await PingAsync(names, name => NeedsDiskCheck(name, stored.View));
+        Dictionary<string, PingReply> replies = await PingAsync([.. _transport.Members], write: false, stored.View);
+        IReadOnlyCollection<string> members = _transport.Members;
+        LostMaster? lost = LostIn(stored.View);
+        if (lost is not null)
+        {
+            members = [.. members.Except([lost.Id.Name])];
+            replies = replies.Where(reply => reply.Value.Id != lost.Id).ToDictionary();
+        }
 
         // Without a stored view, the cluster identity comes from the replies, and they may name different identities.
         string? identityConflict = null;
@@ -290,12 +335,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
-        _detector = _detector.After(stored, replies, _transport.Members, Now, _time.GetUtcNow());
-        foreach (string gone in _diskCheckedAt.Keys.Except(_transport.Members).ToArray())
-        {
-            _diskCheckedAt.Remove(gone);
-        }
-
+        _detector = _detector.After(stored, replies, members, Now, _time.GetUtcNow());
         MasterView? remembered = ViewRecovery.HighestRemembered(replies.Values, stored.View);
         bool isViewLost = identityConflict is null && remembered?.Epoch > (stored.View?.Epoch ?? 0);
         if (!isViewLost)
@@ -314,29 +354,43 @@ public sealed class MasterRegistry : IRegistry
         }
         else if (isViewLost)
         {
-            await RestoreViewAsync(stored, remembered!, await PingWithWriteAsync(replies.Keys));
+            await RestoreViewAsync(stored, remembered!, await PingWithWriteAsync(lost: null));
         }
         else if (stored.View is { } view)
         {
-            FailoverDecision decision = FailoverPolicy.Decide(view, _detector, _settings, NewId());
-            if (decision.Change is not null)
+            if (await DecideAsync(view, lost) is not { } change)
             {
-                // Decide again with only the nodes that can write: the others must not get a role.
-                decision = FailoverPolicy.Decide(view, await PingWithWriteAsync(replies.Keys), _settings, NewId());
+                return view;
             }
 
-            _detector = decision.Detector;
-            UpdateOlderStore(decision.Older, replies);
-            if (decision.Change is { } change)
-            {
-                await ReplaceAsync(stored, change);
-            }
+            await ReplaceAsync(stored, change);
         }
 
-        return true;
+        return null;
     }
 
-    private void UpdateOlderStore(OlderStore? older, Dictionary<string, PingReply> replies)
+    private async Task<ViewChange?> DecideAsync(MasterView view, LostMaster? lost)
+    {
+        IReadOnlyDictionary<string, PingReply> replies = _detector.Replies;
+        FailoverDecision decision = FailoverPolicy.Decide(view, _detector, _settings, NewId());
+        if (decision.Change is not null)
+        {
+            // Decide again with only the nodes that can write: the others must not get a role.
+            decision = FailoverPolicy.Decide(view, await PingWithWriteAsync(lost), _settings, NewId());
+        }
+
+        _detector = decision.Detector;
+        UpdateOlderStore(decision.Older, replies);
+        if (decision.Change is { } change && change.Next.Primary == lost?.Remaining)
+        {
+            _detector = _detector.WithBackOff(lost.Id, Now);
+            return change with { Reason = $"{change.Reason}: {lost.Reason}" };
+        }
+
+        return decision.Change;
+    }
+
+    private void UpdateOlderStore(OlderStore? older, IReadOnlyDictionary<string, PingReply> replies)
     {
         if (older is not null)
         {
@@ -355,29 +409,25 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // A ping with a write costs an fsync, so each master gets such a ping only once per DiskCheckPeriod.
-    private bool NeedsDiskCheck(string name, MasterView? view)
+    // Pings the nodes that have just replied again, with a disk write. Returns observations with only the replies of the
+    // nodes that could write.
+    private async Task<FailureDetector> PingWithWriteAsync(LostMaster? lost)
     {
-        bool isMaster = name == view?.Primary.Name || name == view?.Other?.Name;
-        if (!isMaster)
+        Dictionary<string, PingReply> replies = await PingAsync([.. _detector.Replies.Keys], write: true, lost?.View);
+        PingReply? remaining = replies.Values.FirstOrDefault(reply => reply.Id == lost?.Remaining);
+        if (remaining is not null && !_detector.Members.All(replies.ContainsKey))
         {
-            return false;
+            // The failover has not waited for all candidates, so the next round chooses the learner.
+            replies = new Dictionary<string, PingReply> { [remaining.Id.Name] = remaining };
         }
 
-        return !_diskCheckedAt.TryGetValue(name, out TimeSpan checkedAt) || Now - checkedAt >= DiskCheckPeriod;
-    }
-
-    // Pings the nodes again with a disk write. Returns observations with only the replies of the nodes that could
-    // write.
-    private async Task<FailureDetector> PingWithWriteAsync(IEnumerable<string> names)
-    {
-        Dictionary<string, PingReply> replies = await PingAsync([.. names]);
-        return _detector.WithReplies(replies, _transport.Members, Now);
+        return _detector.WithReplies(replies, _detector.Members, Now);
     }
 
     // Elects the first masters, if all live nodes reply and none has a view in its store.
     private async Task ElectFirstAsync(string? writer)
     {
+        await Task.Yield(); // so that _firstElection is set before the election can cause further calls
         StoredView stored = await _storage.ReadAsync();
         if (stored.View is not null)
         {
@@ -494,7 +544,7 @@ public sealed class MasterRegistry : IRegistry
     {
         try
         {
-            await _transport.Node(member).Peer.AnnounceAsync(view).WaitAsync(FailureDetector.PingTimeout, _time);
+            await _transport.Node(member).Peer.AnnounceAsync(view).WaitAsync(_timeouts.Ping, _time);
         }
         catch (Exception e)
         {
@@ -522,30 +572,49 @@ public sealed class MasterRegistry : IRegistry
             ? CommittedLog.Newest(view.Timeline, stored.Committed, _detector.Committed)
             : stored.Committed;
 
-    private Task<Dictionary<string, PingReply>> PingAsync(string[] names, bool write = true) =>
-        PingAsync(names, _ => write);
-
-    private async Task<Dictionary<string, PingReply>> PingAsync(string[] names, Func<string, bool> write)
+    // Waits for all pings, unless a master of the view is or becomes lost. A failover needs only the reply of the
+    // remaining master, so the other nodes then get just a moment more.
+    private async Task<Dictionary<string, PingReply>> PingAsync(
+        string[] names,
+        bool write = true,
+        MasterView? view = null
+    )
     {
-        PingReply?[] replies = await Task.WhenAll(names.Select(name => PingAsync(name, write(name))));
+        Dictionary<string, Task<PingReply?>> pings = names.ToDictionary(name => name, name => PingAsync(name, write));
+        Task all = Task.WhenAll(pings.Values);
+        if (LostIn(view) is null)
+        {
+            await Task.WhenAny(all, _masterLost.WaitAsync());
+        }
+
+        if (LostIn(view) is { } lost && await RepliesAsync(lost.Remaining))
+        {
+            var awaited = pings.Where(ping => ping.Key != lost.Id.Name || lost.HasRestarted);
+            await Task.WhenAll(awaited.Select(static ping => ping.Value))
+                .WaitAsync(_timeouts.Late, _time)
+                .IgnoreFailure();
+        }
+        else
+        {
+            await all;
+        }
+
+        PingReply?[] replies = await Task.WhenAll(pings.Values.Where(static ping => ping.IsCompleted));
         return replies.OfType<PingReply>().ToDictionary(static reply => reply.Id.Name);
+
+        async Task<bool> RepliesAsync(MasterId master) =>
+            pings.TryGetValue(master.Name, out Task<PingReply?>? ping) && (await ping)?.Id == master;
     }
 
+    // Returns null if the node does not reply in time, or if it should write and its disk hangs.
     private async Task<PingReply?> PingAsync(string name, bool write = true)
     {
-        TimeSpan sentAt = Now;
         try
         {
-            PingReply reply = await _transport
-                .Node(name)
-                .Peer.PingAsync(write)
-                .WaitAsync(FailureDetector.PingTimeout, _time);
-            if (write)
-            {
-                _diskCheckedAt[name] = sentAt;
-            }
-
-            return reply;
+            TimeSpan timeout = write ? _timeouts.Disk : _timeouts.Ping;
+            PingReply reply = await _transport.Node(name).Peer.PingAsync(write).WaitAsync(timeout, _time);
+            bool hasHangingDisk = write && reply.Disk is { HasWritten: false, IsInAllowance: false };
+            return hasHangingDisk ? null : reply;
         }
         catch (Exception e)
         {

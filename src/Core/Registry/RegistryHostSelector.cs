@@ -44,8 +44,8 @@ internal static class RegistryHostSelector
             return current;
         }
 
-        // A master has missed the latest ping, and may have failed. After a move the registry would count missed pings
-        // from zero again, which would delay the failover.
+        // A master has missed the latest ping, and may have failed. After a move the registry would begin its
+        // comparison again, which would delay the failover.
         if (!HasReplied(primary, detector) || !HasReplied(secondary, detector))
         {
             return current;

@@ -6,4 +6,8 @@ namespace Diststore.Core.Registry;
 /// How long no other node replaces a master that has stopped gracefully. With zero, the
 /// default, the master is replaced at once.
 /// </param>
-public sealed record RegistrySettings(int MinInSync = 1, TimeSpan RestartGrace = default);
+public sealed record RegistrySettings(int MinInSync = 1, TimeSpan RestartGrace = default)
+{
+    /// <summary>The timeout of a call between nodes. The registry's own timeouts follow from it.</summary>
+    public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
+}

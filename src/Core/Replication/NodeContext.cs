@@ -4,6 +4,7 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Replication;
@@ -32,6 +33,11 @@ internal sealed class NodeContext
 
     /// <summary>The node's store, wrapped so that the node learns of each failed operation.</summary>
     public required IStore Store { get; init; }
+
+    public required DiskMonitor Disk { get; init; }
+
+    /// <summary>True if reads of the store wait, and none of their kind has finished for too long.</summary>
+    public bool HasHangingReads => Disk.ReadStall >= Settings.Timeouts.Disk;
 
     public StoreState State => Store.State;
 
@@ -201,11 +207,9 @@ internal sealed class NodeContext
         }
     }
 
-    /// <summary>
-    /// Calls the registry, and returns the view in its reply. Returns <see langword="null"/> if the reply has no view,
-    /// or if no reply came in time.
-    /// </summary>
-    public async Task<MasterView?> CallRegistryAsync(Func<IRegistry, Task<MasterView?>> call)
+    /// <summary>Calls the registry. Returns <see langword="null"/> if no reply came in time.</summary>
+    public async Task<T?> CallRegistryAsync<T>(Func<IRegistry, Task<T>> call)
+        where T : class?
     {
         AssertOnScheduler();
         try

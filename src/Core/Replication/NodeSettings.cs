@@ -63,8 +63,10 @@ public sealed record NodeSettings
     /// </summary>
     internal long ShortIdempotencyMaxBytes { get; init; } = 512L << 20;
 
-    /// <summary>The timeout of a call to another node. A master that does not reply in time counts as lost.</summary>
+    /// <summary>The timeout of a call to another node. See also <see cref="Timeouts"/>.</summary>
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
+
+    internal FailureTimeouts Timeouts => new(ReplyTimeout);
 
     /// <summary>
     /// The longest time that a primary may need to commit a batch, or to verify that it is the primary. After this

@@ -20,17 +20,21 @@ internal sealed class PrimaryCalls(NodeContext context)
         set => _relay = value;
     }
 
+    private TimeSpan CancellationDelay => context.Settings.ReplyTimeout / 4;
+
     /// <summary>
     /// Records the newest view. Cancels the calls to each former primary that is no longer in sync, because such a node
-    /// may hang. The cancellation is delayed a little, so that replies that are on their way can still arrive.
+    /// may hang. Calls to a lost primary end at once. After a handover they end a little later, so that replies that
+    /// are on their way can still arrive.
     /// </summary>
-    public void OnView(MasterView view)
+    public void OnView(MasterView? before, MasterView view)
     {
         Calls[] outOfSync = [.. _callsByPrimary.Values.Where(primary => !view.InSyncSet.Contains(primary.Id))];
         foreach (Calls former in outOfSync)
         {
             _callsByPrimary.Remove(former.Id.Name);
-            context.RunInBackground(CancelCallsAfterDelayAsync(former.Cancellation));
+            bool isLost = before?.Primary == former.Id && before.Epoch + 1 == view.Epoch;
+            context.RunInBackground(CancelCallsAsync(former.Cancellation, isLost ? TimeSpan.Zero : CancellationDelay));
         }
 
         _callsByPrimary.TryAdd(view.Primary.Name, new Calls(view.Primary, new CancellationTokenSource()));
@@ -45,7 +49,7 @@ internal sealed class PrimaryCalls(NodeContext context)
         if (_callsByPrimary.TryGetValue(primary, out Calls earlier))
         {
             _callsByPrimary[primary] = new Calls(earlier.Id, new CancellationTokenSource());
-            context.RunInBackground(CancelCallsAfterDelayAsync(earlier.Cancellation));
+            context.RunInBackground(CancelCallsAsync(earlier.Cancellation, CancellationDelay));
         }
     }
 
@@ -73,9 +77,10 @@ internal sealed class PrimaryCalls(NodeContext context)
         }
     }
 
-    private async Task CancelCallsAfterDelayAsync(CancellationTokenSource calls)
+    private async Task CancelCallsAsync(CancellationTokenSource calls, TimeSpan delay)
     {
-        await context.Delay(context.Settings.ReplyTimeout / 4).IgnoreFailure();
+        await Task.Yield(); // so that no caller continues in the middle of a change of the view
+        await context.Delay(delay).IgnoreFailure();
         Cancel(calls);
 
         // CancelAsync would run the callbacks on the thread pool.

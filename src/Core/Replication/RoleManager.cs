@@ -37,6 +37,7 @@ internal sealed class RoleManager
         LocalCache = cache;
         LocalEntries = locals;
         Views = new ViewTracker(context, EnterActiveView);
+        Reporter = new FailureReporter(context, Views);
         ReadSourceTracker = new ReadSourceTracker(context.Time, Views, ChooseReadSourceKind);
         ReadLease = new ReadLease(context, Views, VerifyPrimaryAsync);
         Replication = new ReplicationHandler(context, this);
@@ -45,6 +46,8 @@ internal sealed class RoleManager
     }
 
     public ViewTracker Views { get; }
+
+    public FailureReporter Reporter { get; }
 
     /// <summary>This node's role in the view that it acts in.</summary>
     public NodeRole Role => Views.Role;

@@ -95,7 +95,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
 
         _conflictingView = null;
         Newest = view;
-        context.PrimaryCalls.OnView(view);
+        context.PrimaryCalls.OnView(known, view);
         _adopting = AdoptInStoreAsync(view);
         context.RunInBackground(_adopting);
     }

@@ -10,17 +10,25 @@ namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Wraps a store, and reports its disk failures to the node as well as to the caller. Otherwise the node would not
-/// notice the failures, because callers treat exceptions like lost calls.
+/// notice the failures, because callers treat exceptions like lost calls. It also reports which operations wait.
 /// </summary>
 /// <param name="inner">The store.</param>
+/// <param name="disk">Gets the operations that wait.</param>
 /// <param name="onReadFailed">Called after a failed read, on any thread.</param>
 /// <param name="onWriteFailed">Called after a failed write, on any thread.</param>
 internal sealed class FailureReportingStore(
     IStore inner,
+    DiskMonitor disk,
     Action<StoreFailedException> onReadFailed,
     Action<StoreFailedException> onWriteFailed
 ) : IStore
 {
+    private readonly PendingOperations _keyReads = disk.AddReads();
+    private readonly PendingOperations _multiReads = disk.AddReads();
+    private readonly PendingOperations _headerReads = disk.AddReads();
+    private readonly PendingOperations _listings = disk.AddReads();
+    private readonly PendingOperations _scans = disk.AddReads();
+
     public Guid Id => inner.Id;
 
     public StoreState State => inner.State;
@@ -35,38 +43,36 @@ internal sealed class FailureReportingStore(
         inner.WriteBackupAsync(destination, cancellationToken);
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>
-        ReportIfFails(inner.AdoptAsync(view, asPrimary), onWriteFailed);
+        ObserveFsync(inner.AdoptAsync(view, asPrimary));
 
-    public ValueTask ForgetViewAsync(long epoch, Guid cluster) =>
-        ReportIfFails(inner.ForgetViewAsync(epoch, cluster), onWriteFailed);
+    public ValueTask ForgetViewAsync(long epoch, Guid cluster) => ObserveWrite(inner.ForgetViewAsync(epoch, cluster));
 
     public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
-        ReportIfFails(inner.AppendAsync(epoch, batch), onWriteFailed);
+        ObserveFsync(inner.AppendAsync(epoch, batch));
 
     public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
-        ReportIfFails(inner.ReconcileLogAsync(epoch, epochs, end), onWriteFailed);
+        ObserveWrite(inner.ReconcileLogAsync(epoch, epochs, end));
 
-    public ValueTask<StoreState> ApplyAsync(LogPosition commit) =>
-        ReportIfFails(inner.ApplyAsync(commit), onWriteFailed);
+    public ValueTask<StoreState> ApplyAsync(LogPosition commit) => ObserveWrite(inner.ApplyAsync(commit));
 
     public ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
-        ReportIfFails(inner.RememberCandidateAsync(epoch, candidate), onWriteFailed);
+        ObserveWrite(inner.RememberCandidateAsync(epoch, candidate));
 
     public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid timeline) =>
-        ReportIfFails(inner.StartSyncAsync(epoch, kind, timeline), onWriteFailed);
+        ObserveWrite(inner.StartSyncAsync(epoch, kind, timeline));
 
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
-        ReportIfFails(inner.WritePageAsync(epoch, after, page), onWriteFailed);
+        ObserveWrite(inner.WritePageAsync(epoch, after, page));
 
     public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) =>
-        ReportIfFails(inner.WriteChangesAsync(epoch, page), onWriteFailed);
+        ObserveWrite(inner.WriteChangesAsync(epoch, page));
 
     public ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom) =>
-        ReportIfFails(inner.CollectTombstonesAsync(orderedBefore, keepFrom), onWriteFailed);
+        ObserveWrite(inner.CollectTombstonesAsync(orderedBefore, keepFrom));
 
-    public ValueTask<Entry?> ReadAsync(string key) => ReportIfFails(inner.ReadAsync(key), onReadFailed);
+    public ValueTask<Entry?> ReadAsync(string key) => ObserveRead(inner.ReadAsync(key), _keyReads);
 
-    public IKeyReader OpenSnapshot() => new Snapshot(this, inner.OpenSnapshot());
+    public IKeyReader OpenSnapshot() => new Snapshot(inner.OpenSnapshot(), disk, onReadFailed);
 
     public bool TryRead(string key, out Entry? entry)
     {
@@ -83,104 +89,133 @@ internal sealed class FailureReportingStore(
     }
 
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ReportIfFails(inner.ReadManyAsync(keys, maxBytes), onReadFailed);
+        ObserveRead(inner.ReadManyAsync(keys, maxBytes), _multiReads);
 
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ReportIfFails(inner.ReadSnapshotAsync(keys, maxBytes), onReadFailed);
+        ObserveRead(inner.ReadSnapshotAsync(keys, maxBytes), _multiReads);
 
     public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
-        ReportIfFails(inner.ReadHeadersAsync(keys), onReadFailed);
+        ObserveRead(inner.ReadHeadersAsync(keys), _headerReads);
 
-    public ValueTask<bool> PurgeIdempotencyRecordsAsync() =>
-        ReportIfFails(inner.PurgeIdempotencyRecordsAsync(), onWriteFailed);
+    public ValueTask<bool> PurgeIdempotencyRecordsAsync() => ObserveWrite(inner.PurgeIdempotencyRecordsAsync());
 
-    public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ReportIfFails(inner.ScanAsync(scan), onReadFailed);
+    public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ObserveRead(inner.ScanAsync(scan), _scans);
 
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) =>
-        ReportIfFails(inner.ScanHeadersAsync(scan), onReadFailed);
+        ObserveRead(inner.ScanHeadersAsync(scan), _listings);
 
     public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
-        ReportIfFails(inner.ReadChangesAsync(since, maxBytes), onReadFailed);
+        ObserveRead(inner.ReadChangesAsync(since, maxBytes), _scans);
 
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
-        ReportIfFails(inner.ReadChangeIndexAsync(since, maxRows), onReadFailed);
+        ObserveRead(inner.ReadChangeIndexAsync(since, maxRows), _scans);
 
     public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(DateTimeOffset now, int limit, TaskKind kind) =>
-        ReportIfFails(inner.ReadExpiredAsync(now, limit, kind), onReadFailed);
+        ObserveRead(inner.ReadExpiredAsync(now, limit, kind), _scans);
 
-    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ReportIfFails(inner.ScrubAsync(restart), onReadFailed);
+    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => ObserveRead(inner.ScrubAsync(restart), _scans);
 
     public ValueTask<WriteOutcome> PutLocalOnlyAsync(Entry entry, long maxBytes = long.MaxValue) =>
-        ReportIfFails(inner.PutLocalOnlyAsync(entry, maxBytes), onWriteFailed);
+        ObserveWrite(inner.PutLocalOnlyAsync(entry, maxBytes));
 
-    public ValueTask<bool> DeleteLocalOnlyAsync(string key) =>
-        ReportIfFails(inner.DeleteLocalOnlyAsync(key), onWriteFailed);
+    public ValueTask<bool> DeleteLocalOnlyAsync(string key) => ObserveWrite(inner.DeleteLocalOnlyAsync(key));
 
-    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
-        ReportIfFails(inner.ReadLocalOnlyAsync(key), onReadFailed);
+    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) => ObserveRead(inner.ReadLocalOnlyAsync(key), _keyReads);
 
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
-        ReportIfFails(inner.ScanLocalOnlyAsync(after, through, maxBytes), onReadFailed);
+        ObserveRead(inner.ScanLocalOnlyAsync(after, through, maxBytes), _scans);
 
     /// <summary>Does nothing: the owner of the inner store disposes it.</summary>
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    private T ReadAndReport<T>(Func<T> read)
+    private ValueTask<T> ObserveRead<T>(ValueTask<T> read, PendingOperations kind) =>
+        read.IsCompletedSuccessfully ? read : ObserveAsync(read, kind, onReadFailed);
+
+    private ValueTask<T> ObserveWrite<T>(ValueTask<T> write) => ObserveAsync(write, disk.Writes, onWriteFailed);
+
+    private async ValueTask ObserveWrite(ValueTask write)
     {
-        try
+        await ObserveWrite(WithResultAsync());
+
+        async ValueTask<bool> WithResultAsync()
         {
-            return read();
-        }
-        catch (StoreFailedException exception)
-        {
-            onReadFailed(exception);
-            throw;
+            await write;
+            return true;
         }
     }
 
-    private static ValueTask<T> ReportIfFails<T>(ValueTask<T> operation, Action<StoreFailedException> failed) =>
-        operation.IsCompletedSuccessfully ? operation : AwaitAndReportAsync(operation, failed);
+    private ValueTask<T> ObserveFsync<T>(ValueTask<T> write)
+    {
+        Task<T> observed = ObserveAsync(write, disk.Writes, onWriteFailed, endsWithFsync: true).AsTask();
+        disk.OnFsyncBegun(observed);
+        return new ValueTask<T>(observed);
+    }
 
-    private static async ValueTask<T> AwaitAndReportAsync<T>(
+    private async ValueTask<T> ObserveAsync<T>(
         ValueTask<T> operation,
-        Action<StoreFailedException> failed
+        PendingOperations kind,
+        Action<StoreFailedException> onFailed,
+        bool endsWithFsync = false
     )
     {
+        kind.Begin();
         try
         {
-            return await operation;
+            T result = await operation;
+            if (endsWithFsync)
+            {
+                disk.LastFsync = kind.Stall;
+            }
+
+            return result;
         }
         catch (StoreFailedException exception)
         {
-            failed(exception);
+            onFailed(exception);
             throw;
+        }
+        finally
+        {
+            kind.End();
         }
     }
 
-    private static async ValueTask ReportIfFails(ValueTask operation, Action<StoreFailedException> failed)
+    private sealed class Snapshot(IKeyReader inner, DiskMonitor disk, Action<StoreFailedException> onFailed)
+        : IKeyReader
     {
-        try
-        {
-            await operation;
-        }
-        catch (StoreFailedException exception)
-        {
-            failed(exception);
-            throw;
-        }
-    }
+        private readonly PendingOperations _reads = disk.AddReads();
 
-    private sealed class Snapshot(FailureReportingStore store, IKeyReader inner) : IKeyReader
-    {
-        public KeyCounts KeyCounts => store.ReadAndReport(() => inner.KeyCounts);
+        public KeyCounts KeyCounts => Observe(() => inner.KeyCounts);
 
-        public KeyState Read(string key, bool needsValue) => store.ReadAndReport(() => inner.Read(key, needsValue));
+        public KeyState Read(string key, bool needsValue) => Observe(() => inner.Read(key, needsValue));
 
-        public HeaderPage ScanHeaders(HeaderScan scan) => store.ReadAndReport(() => inner.ScanHeaders(scan));
+        public HeaderPage ScanHeaders(HeaderScan scan) => Observe(() => inner.ScanHeaders(scan));
 
         public List<string> ReadLongest(byte type, string prefix, int limit) =>
-            store.ReadAndReport(() => inner.ReadLongest(type, prefix, limit));
+            Observe(() => inner.ReadLongest(type, prefix, limit));
 
-        public void Dispose() => inner.Dispose();
+        public void Dispose()
+        {
+            disk.Remove(_reads);
+            inner.Dispose();
+        }
+
+        private T Observe<T>(Func<T> read)
+        {
+            _reads.Begin();
+            try
+            {
+                return read();
+            }
+            catch (StoreFailedException exception)
+            {
+                onFailed(exception);
+                throw;
+            }
+            finally
+            {
+                _reads.End();
+            }
+        }
     }
 }

@@ -2,6 +2,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Replication;
+using Diststore.Core.Storage;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -24,6 +25,7 @@ public sealed class NodeSchedulerTests
             Settings = new NodeSettings { Name = OneNode.Name },
             Services = new NodeServices(),
             Store = store,
+            Disk = new DiskMonitor(TimeProvider.System),
             Transport = new OneNode(),
             Scheduler = new NodeScheduler(),
             Time = TimeProvider.System,

@@ -71,40 +71,12 @@ public sealed class FailoverPolicyTests
                 ],
                 null
             ),
-            ["one ping of the primary is missed"] = new(
+            ["missed pings alone remove no primary"] = new(Pair, Rounds(9, Ping(B), Ping(C)), null),
+            ["the primary is gone, and the other misses a ping"] = new(
                 Pair,
-                [
-                    [Ping(A), Ping(B)],
-                    [Ping(B)],
-                ],
-                null
-            ),
-            ["two pings of the primary are missed"] = new(
-                Pair,
-                [
-                    [Ping(A), Ping(B)],
-                    [Ping(B)],
-                    [Ping(B)],
-                ],
-                null
-            ),
-            ["three pings of the primary are missed"] = new(
-                Pair,
-                [
-                    [Ping(A), Ping(B), Ping(C)],
-                    .. Rounds(3, Ping(B), Ping(C)),
-                ],
-                "6 b, learner c: the primary is lost"
-            ),
-            ["the primary is lost, and the other misses a ping"] = new(
-                Pair,
-                [
-                    [Ping(A), Ping(B)],
-                    [Ping(B)],
-                    [Ping(B)],
-                    [Ping(C)],
-                ],
-                null
+                Rounds(1, Ping(C)),
+                null,
+                Members: ["b", "c"]
             ),
             ["the primary has restarted"] = new(
                 Pair,
@@ -131,40 +103,18 @@ public sealed class FailoverPolicyTests
                 "6 b: the primary is lost",
                 Members: ["b"]
             ),
-            ["a registry starts, and the primary misses its first pings"] = new(
+            ["missed pings alone remove no secondary"] = new(Pair, Rounds(9, Ping(A), Ping(C)), null),
+            ["the secondary is gone"] = new(
                 Pair,
-                [
-                    [Ping(B)],
-                    [Ping(B)],
-                ],
-                null
+                Rounds(1, Ping(A), Ping(C)),
+                "6 a, learner c: the secondary is lost",
+                Members: ["a", "c"]
             ),
-            ["three pings of the secondary are missed"] = new(
+            ["the secondary is gone, and the primary misses a ping"] = new(
                 Pair,
-                [
-                    [Ping(A), Ping(B), Ping(C)],
-                    .. Rounds(3, Ping(A), Ping(C)),
-                ],
-                "6 a, learner c: the secondary is lost"
-            ),
-            ["the secondary is lost, and the primary misses a ping"] = new(
-                Pair,
-                [
-                    [Ping(A), Ping(B)],
-                    [Ping(A)],
-                    [Ping(A)],
-                    [Ping(C)],
-                ],
-                null
-            ),
-            ["the primary was found unreachable"] = new(
-                Pair,
-                [
-                    [Ping(A), Ping(B)],
-                    [Ping(B)],
-                ],
-                "6 b: the primary is lost",
-                Unreachable: "a"
+                Rounds(1, Ping(C)),
+                null,
+                Members: ["a", "c"]
             ),
             ["both are lost"] = new(
                 Pair,
@@ -594,11 +544,6 @@ public sealed class FailoverPolicyTests
         {
             Assert.Null(change); // no change before the last round
             now += Tick;
-            if (round == one.Rounds[^1] && one.Unreachable is { } unreachable)
-            {
-                detector = detector.WithUnreachable(unreachable, now);
-            }
-
             string[] members = one.Members ?? ["a", "b", "c"];
             detector = Seen(detector, new StoredView(one.View, null, one.Committed), now.TotalSeconds, round, members);
             (change, detector, _) = FailoverPolicy.Decide(one.View, detector, one.Settings ?? NoGrace, Fresh);
@@ -897,7 +842,6 @@ public sealed class FailoverPolicyTests
         PingReply[][] Rounds,
         string? Next,
         string[]? Members = null,
-        string? Unreachable = null,
         RegistrySettings? Settings = null,
         CommittedLog? Committed = null
     );

@@ -65,7 +65,7 @@ public sealed partial class RegistryTests
             if (IsSilent || (write && CannotWrite) || Misses > 0)
             {
                 Misses = Math.Max(0, Misses - 1);
-                return Task.FromException<PingReply>(new TimeoutException());
+                return Task.FromException<PingReply>(new IOException("refused"));
             }
 
             LogPosition last = Keys > 0 ? new LogPosition(1, Keys) : LogPosition.Zero;
@@ -92,6 +92,9 @@ public sealed partial class RegistryTests
                     IsEligible: IsEligible,
                     Reached: Reached
                 )
+                {
+                    Disk = new DiskReport(HasWritten: write),
+                }
             );
         }
     }

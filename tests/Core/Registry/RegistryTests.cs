@@ -18,38 +18,19 @@ public sealed partial class RegistryTests
 
     public RegistryTests() => _registry = Begin();
 
-    [Fact]
-    public async Task A_new_registry_removes_no_master_after_two_missed_pings()
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public async Task A_master_is_removed_after_three_refused_pings_in_a_comparison(string name)
     {
-        _nodes.Add("a", keys: 1);
-        _nodes.Add("b");
-        MasterView view = _nodes.Store(_nodes["a"], _nodes["b"], inSync: true);
-        _nodes["b"].IsSilent = true;
-
-        await _registry.TickAsync();
+        MasterView view = _nodes.Store(_nodes.Add("a", keys: 1), _nodes.Add("b", keys: 1), inSync: true);
+        _nodes[name].Misses = 4; // the ping of the round, a ping that writes, and two plain ones
         await _registry.TickAsync();
         Assert.Equal(view, _nodes.View);
 
+        _nodes[name].Misses = 5;
         await _registry.TickAsync();
-        Assert.Equal((view.Epoch + 1, false), (_nodes.View!.Epoch, _nodes.View.OtherInSync));
-    }
-
-    [Fact]
-    public async Task A_new_registry_replaces_no_primary_after_two_missed_pings()
-    {
-        _nodes.Add("a", keys: 1);
-        _nodes.Add("b");
-        MasterView view = _nodes.Store(_nodes["a"], _nodes["b"], inSync: true);
-        _nodes["a"].IsSilent = true;
-        await _registry.TickAsync();
-        await _registry.TickAsync();
-        _nodes["a"].IsSilent = false;
-        for (int i = 0; i < 5; i++)
-        {
-            await _registry.TickAsync();
-        }
-
-        Assert.Equal(view, _nodes.View);
+        Assert.NotEqual(name, Assert.Single(_nodes.View!.InSyncSet).Name);
     }
 
     [Fact]
@@ -61,7 +42,7 @@ public sealed partial class RegistryTests
         _nodes.Remove("a");
 
         // The clock does not advance, so a second ping would never be sent.
-        await _registry.ReportAsync(view.Epoch).WaitAsync(TimeSpan.FromSeconds(30));
+        await _registry.ReportAsync(view.Epoch, "b").WaitAsync(TimeSpan.FromSeconds(30));
 
         Assert.Equal((view.Epoch + 1, b.Id), (_nodes.View!.Epoch, _nodes.View.Primary));
     }

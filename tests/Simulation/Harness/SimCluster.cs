@@ -89,6 +89,7 @@ internal sealed partial class SimCluster
         Queries = new SimQueryCounter(unackedPops, _applied);
         _settings = _settings with
         {
+            MinInSync = options.MinInSync,
             LargeLimits = options.HasLargeCommands
                 ? CommandLimits.Large(SimRedisClients.MaxCommandTime, bytes: 128 << 20)
                 : null,
@@ -349,6 +350,15 @@ internal sealed partial class SimCluster
         }
 
         _pump.Schedule(backAfter, () => StartIfDown(node));
+    }
+
+    /// <summary>Sets <see cref="SimDisk.Slowness"/> for the stores of all running nodes, and for the voters.</summary>
+    public void SetSlownessOfAllDisks(TimeSpan slowness)
+    {
+        foreach (SimNode node in Nodes.Where(static node => node.IsUp))
+        {
+            node.Drive.Slowness = slowness;
+        }
     }
 
     public void StartIfDown(SimNode node)

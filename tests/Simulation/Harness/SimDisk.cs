@@ -25,6 +25,15 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     /// <summary>Set if the store has to be kept. The next process then starts with an empty disk.</summary>
     public QuarantinedStore? Marked { get; set; }
 
+    /// <summary>
+    /// The additional time of each fsync; <see cref="TimeSpan.MaxValue"/> if the disk hangs. A new value also applies
+    /// to the fsync that is under way.
+    /// </summary>
+    public TimeSpan Slowness { get; set; }
+
+    /// <summary>True while reads wait. Those of snapshots cannot, because the simulation has only one thread.</summary>
+    public bool HangsInReads { get; set; }
+
     /// <summary>The number of operations in the log.</summary>
     public int Length => _log.Count;
 
@@ -92,7 +101,11 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     }
 
     /// <summary>Simulates the end of a process. Operations that were not synced may be lost.</summary>
-    public void Crash() => CutTo(_synced + pump.Random.Next(_log.Count - _synced + 1));
+    public void Crash()
+    {
+        Slowness = TimeSpan.Zero;
+        CutTo(_synced + pump.Random.Next(_log.Count - _synced + 1));
+    }
 
     /// <summary>
     /// Returns to an earlier state, as after the restore of a virtual machine's snapshot, or as a disk that loses

@@ -41,6 +41,33 @@ internal sealed partial class SimFaults
         pump.Schedule(TimeSpan.FromMilliseconds(pump.Pick([100, 700, 3000])), scheduler.Resume);
     }
 
+    // The process runs for 20 of each 320 ms.
+    private void PausePeriodically(SimScheduler scheduler, int times)
+    {
+        if (times > 0 && pump.Elapsed >= _quietUntil)
+        {
+            scheduler.Pause();
+            pump.Schedule(TimeSpan.FromMilliseconds(300), scheduler.Resume);
+            pump.Schedule(TimeSpan.FromMilliseconds(320), () => PausePeriodically(scheduler, times - 1));
+        }
+    }
+
+    // One disk or all are slow, or hang.
+    private void SlowDownDisks(SimNode node)
+    {
+        TimeSpan slowness = pump.Pick([TimeSpan.FromMilliseconds(400), TimeSpan.MaxValue]);
+        if (!node.IsUp || pump.Random.Next(4) == 0)
+        {
+            cluster.SetSlownessOfAllDisks(slowness);
+        }
+        else
+        {
+            node.Drive.Slowness = slowness;
+        }
+
+        pump.Schedule(TimeSpan.FromSeconds(pump.Pick([1, 4, 8])), () => cluster.SetSlownessOfAllDisks(TimeSpan.Zero));
+    }
+
     private void CutLinks(SimNode node)
     {
         string[] others = OthersOf(node);

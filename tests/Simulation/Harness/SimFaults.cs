@@ -156,8 +156,14 @@ internal sealed partial class SimFaults(
             case < 0.21:
                 CrashPrimaryBehindOther(pump.Elapsed + TimeSpan.FromMilliseconds(300));
                 break;
-            case < 0.33:
+            case < 0.30:
                 Pause(node.Scheduler);
+                break;
+            case < 0.33:
+                PausePeriodically(node.Scheduler, times: pump.Random.Next(5, 20));
+                break;
+            case < 0.38:
+                SlowDownDisks(node);
                 break;
             case < 0.50:
                 CutLinks(node);
@@ -231,12 +237,13 @@ internal sealed partial class SimFaults(
         }
     }
 
-    // Removes network faults and pauses, and suspends fault injection for a while. The data survives the loss of a
-    // disk only while both masters are in sync and use the current view.
+    // Ends network faults, slow disks and pauses, and suspends fault injection for a while. The data survives the loss
+    // of a disk only while both masters are in sync and use the current view.
     private void Quiesce()
     {
         _quietUntil = pump.Elapsed + TimeSpan.FromSeconds(5);
         network.HealLinks();
+        cluster.SetSlownessOfAllDisks(TimeSpan.Zero);
         ResumeAll();
     }
 

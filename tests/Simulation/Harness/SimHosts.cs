@@ -60,6 +60,9 @@ internal sealed class SimNode(
     /// <summary>The virtual time since which the node has been a member, or <see cref="long.MaxValue"/>.</summary>
     public long MemberSince { get; set; }
 
+    /// <summary>The disk itself.</summary>
+    public SimDisk Drive => _disk!;
+
     /// <summary>The content of the disk.</summary>
     public MemoryStore Disk => _disk!.Content;
 

@@ -12,6 +12,9 @@ internal sealed record SimOptions
     /// <summary>The number of registries that run at once: one or two.</summary>
     public int Registries { get; init; } = 2;
 
+    /// <summary>The smallest in-sync set with which the primary accepts writes.</summary>
+    public int MinInSync { get; init; } = 1;
+
     /// <summary>The names of the nodes that may not become masters.</summary>
     public IReadOnlyCollection<string> Ineligible { get; init; } = [];
 

@@ -29,6 +29,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     private const int SlowBytes = 4 << 20;
     private const int MillisecondsForSlowBytes = 800;
 
+    private static readonly TimeSpan WaitStep = TimeSpan.FromMilliseconds(10);
+
     private Task _tail = Task.CompletedTask;
     private StoreFailedException? _failure;
 
@@ -128,7 +130,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom) =>
         EnqueueAsync(store => store.CollectTombstonesAsync(orderedBefore, keepFrom), synced: false);
 
-    public ValueTask<Entry?> ReadAsync(string key) => disk.Content.ReadAsync(key);
+    public ValueTask<Entry?> ReadAsync(string key) => ReadFromDiskAsync(disk.Content.ReadAsync(key));
 
     public IKeyReader OpenSnapshot() => new Snapshot(disk.Content.OpenSnapshot());
 
@@ -142,30 +144,31 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     }
 
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        disk.Content.ReadManyAsync(keys, Math.Min(maxBytes, PageBytes));
+        ReadFromDiskAsync(disk.Content.ReadManyAsync(keys, Math.Min(maxBytes, PageBytes)));
 
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        disk.Content.ReadSnapshotAsync(keys, maxBytes);
+        ReadFromDiskAsync(disk.Content.ReadSnapshotAsync(keys, maxBytes));
 
     public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
-        disk.Content.ReadHeadersAsync(keys);
+        ReadFromDiskAsync(disk.Content.ReadHeadersAsync(keys));
 
-    public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) => disk.Content.ScanHeadersAsync(scan);
+    public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) =>
+        ReadFromDiskAsync(disk.Content.ScanHeadersAsync(scan));
 
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) =>
-        disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) });
+        ReadFromDiskAsync(disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) }));
 
     public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
-        disk.Content.ReadChangesAsync(since, Math.Min(maxBytes, PageBytes));
+        ReadFromDiskAsync(disk.Content.ReadChangesAsync(since, Math.Min(maxBytes, PageBytes)));
 
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
-        disk.Content.ReadChangeIndexAsync(since, Math.Min(maxRows, IndexRows));
+        ReadFromDiskAsync(disk.Content.ReadChangeIndexAsync(since, Math.Min(maxRows, IndexRows)));
 
     public ValueTask<IReadOnlyList<EntryHeader>> ReadExpiredAsync(
         DateTimeOffset now,
         int limit,
         TaskKind kind = TaskKind.None
-    ) => disk.Content.ReadExpiredAsync(now, limit, kind);
+    ) => ReadFromDiskAsync(disk.Content.ReadExpiredAsync(now, limit, kind));
 
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => disk.Content.ScrubAsync(restart);
 
@@ -198,6 +201,16 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
+    private async ValueTask<T> ReadFromDiskAsync<T>(ValueTask<T> read)
+    {
+        while (disk.HangsInReads)
+        {
+            await Task.Delay(WaitStep, time);
+        }
+
+        return await read;
+    }
+
     private async ValueTask<T> EnqueueAsync<T>(
         Func<MemoryStore, ValueTask<T>> operation,
         bool synced = true,
@@ -210,6 +223,12 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         await previous;
         try
         {
+            TimeSpan began = pump.Elapsed;
+            while (synced && pump.Elapsed - began < disk.Slowness)
+            {
+                await Task.Delay(WaitStep, time);
+            }
+
             double milliseconds =
                 pump.Random.NextDouble() < 0.95 ? pump.Random.NextDouble() * 2 : pump.Random.NextDouble() * 30;
             milliseconds += bytes / SlowBytes * MillisecondsForSlowBytes;

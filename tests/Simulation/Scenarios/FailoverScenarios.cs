@@ -126,9 +126,10 @@ internal static class FailoverScenarios
         }
     }
 
-    private static SimCluster StartCluster(int seed)
+    /// <summary>Returns a cluster with two masters, which sends keyspace events.</summary>
+    public static SimCluster StartCluster(int seed, SimOptions? options = null)
     {
-        var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+        var cluster = new SimCluster(seed, options ?? new SimOptions { UsesVoters = seed % 2 == 1 });
         cluster.RunFor(2 * Second);
         string[] replies = cluster.Call(cluster.Nodes[0], TurnOnEventsAsync);
         cluster.Gateway.Pump.Require(replies is ["+OK"], $"keyspace events are off: {replies[0]}");

@@ -6,10 +6,20 @@ namespace Diststore.Simulation.Scenarios;
 /// <summary>What programs see of failovers, with the seeds of <see cref="ProtocolTests"/>.</summary>
 public sealed class FailoverTests
 {
+    public static IEnumerable<object[]> SickScenarios =>
+        from scenario in SickMasters.All.Keys
+        from seeds in ProtocolTests.SeedRanges
+        select new[] { scenario, seeds[0], seeds[1] };
+
     [Theory]
     [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
     public void A_single_fault_is_only_a_pause(int from, int to) =>
         Seeds.Run(from, to, static seed => Assert.True(FailoverScenarios.RunSingleFault(seed).ReceivedMessages > 1000));
+
+    [Theory]
+    [MemberData(nameof(SickScenarios))]
+    public void Only_a_master_that_is_sicker_than_the_other_is_replaced(string scenario, int from, int to) =>
+        Seeds.Run(from, to, seed => SickMasters.Run(scenario, seed));
 
     [Fact]
     public void A_subscriber_whose_messages_no_master_has_is_disconnected() =>

@@ -325,8 +325,10 @@ public sealed class ProtocolTests
         var failures = new ConcurrentBag<string>();
         Seeds.Run(from, to, seed =>
         {
+            int minInSync = seed % 5 == 1 ? 2 : 1;
+
             // Each seed runs on both storages of the registry in turn, over the kinds of runs.
-            var cluster = new SimCluster(seed, options with { UsesVoters = seed % 2 == 1 });
+            var cluster = new SimCluster(seed, options with { UsesVoters = seed % 2 == 1, MinInSync = minInSync });
             cluster.Network.DropsMulticast = seed % 3 == 1;
             cluster.Clients.StartCreatingKeys();
             try

@@ -27,7 +27,10 @@ public interface IRegistry
     [Alias("Elect"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> ElectAsync(string? writer);
 
-    /// <summary>Removes the other master from the in-sync set, for the primary of that epoch. Always granted.</summary>
+    /// <summary>
+    /// Removes the other master, for the primary of that epoch. A master in sync stays until the registry has seen the
+    /// primary write. Otherwise a primary with a hanging disk could remove the only node that can replace it.
+    /// </summary>
     [Alias("RemoveFromInSync"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary);
 
@@ -53,10 +56,11 @@ public interface IRegistry
     Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
 
     /// <summary>
-    /// Reports that a node could not reach the primary of that epoch. The registry then pings the masters itself.
+    /// Reports that a master of that epoch is late, or does not answer the node <paramref name="reporter"/>. The
+    /// registry then compares the masters, and replaces one that is lost.
     /// </summary>
     [Alias("Report"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<MasterView?> ReportAsync(long epoch);
+    Task<ReportReply> ReportAsync(long epoch, string reporter);
 
     /// <summary>
     /// Makes the named node the primary of a new timeline, which begins with that node's data. For operators. Refused
@@ -72,6 +76,12 @@ public interface IRegistry
     [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
     Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time);
 }
+
+/// <summary>The result of a report.</summary>
+/// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
+/// <param name="HaveBothWritten">True if both masters of the reported epoch have answered and written.</param>
+[GenerateSerializer, Immutable, Alias("diststore.reportreply")]
+public sealed record ReportReply([property: Id(0)] MasterView? View, [property: Id(1)] bool HaveBothWritten);
 
 /// <summary>The state of the registry and its storage.</summary>
 /// <param name="View">The stored view; <see langword="null"/> if there is none.</param>

@@ -90,6 +90,10 @@ public sealed record PingReply(
     [Id(32)]
     public NodeDetails Details { get; init; } = new();
 
+    /// <summary>The state of its disk.</summary>
+    [Id(33)]
+    public DiskReport Disk { get; init; } = new();
+
     /// <summary>True if the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;
 
@@ -114,6 +118,20 @@ public sealed record PingReply(
     /// <summary>Returns whether that master has just answered a ping of the node.</summary>
     public bool HasContacted(MasterId master) => Reached is not null && Reached.Contains(master);
 }
+
+/// <summary>The state of a node's disk, in the reply to a ping.</summary>
+/// <param name="HasWritten">
+/// True if the ping has asked for a write, and an fsync has ended since it arrived. A node that knows no view has
+/// nothing to write, and also says true. False during an allowance, and while reads hang.
+/// </param>
+/// <param name="IsInAllowance">True while the store may be busy with a large batch.</param>
+/// <param name="LastFsync">The duration of the last write that ended with an fsync.</param>
+[GenerateSerializer, Immutable, Alias("diststore.diskreport")]
+public sealed record DiskReport(
+    [property: Id(0)] bool HasWritten = false,
+    [property: Id(1)] bool IsInAllowance = false,
+    [property: Id(2)] TimeSpan LastFsync = default
+);
 
 /// <summary>The part of a <see cref="PingReply"/> on which no decision about roles depends.</summary>
 /// <param name="Url">The URL of its HTTP API.</param>

@@ -279,12 +279,7 @@ internal sealed class ClusterObserver(
     private async Task CheckRegistryAsync()
     {
         long epochBeforeCall = _epochAtLastUpdate;
-        StorageReport? report = null;
-        await context.CallRegistryAsync(async registry =>
-        {
-            report = await registry.CheckStorageAsync();
-            return report.View;
-        });
+        StorageReport? report = await context.CallRegistryAsync(static registry => registry.CheckStorageAsync());
         _registryState = report switch
         {
             null => RegistryState.Silent,

@@ -119,18 +119,11 @@ internal sealed class StatusReporter(
         return await context.CallAsync(member, static node => node.Peer.PingAsync(write: false));
     }
 
-    /// <summary>
-    /// Answers a ping. If <paramref name="write"/> is true, the store first adopts the newest view. A reply then proves
-    /// that the store can write. During an allowance, it does not write, because it would wait behind a large batch.
-    /// </summary>
+    /// <inheritdoc cref="IPeer.PingAsync"/>
     public async Task<PingReply> HandlePingAsync(bool write)
     {
+        bool hasWritten = write && await TryWriteAsync();
         IStore store = context.Store;
-        if (write && !context.Allowance.IsActive && roleManager.Views.Newest is { } newestView)
-        {
-            await store.AdoptAsync(newestView, roleManager.Role == NodeRole.Primary);
-        }
-
         StoreState state = store.State;
         IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
         List<string> warnings = CollectWarnings(quarantined);
@@ -165,6 +158,7 @@ internal sealed class StatusReporter(
             RedisUrl: context.Settings.RedisUrl
         )
         {
+            Disk = new DiskReport(hasWritten, context.Allowance.IsActive, context.Disk.LastFsync),
             Details = new NodeDetails(
                 context.Settings.Url,
                 context.Settings.Version,
@@ -176,6 +170,34 @@ internal sealed class StatusReporter(
                 datagramMonitor.Mode
             ),
         };
+    }
+
+    // Returns true after an fsync. If none is under way, the store adopts the newest view again. So pings add no load to
+    // a busy disk, and do not pile up at one that hangs.
+    private async Task<bool> TryWriteAsync()
+    {
+        // During an allowance, the ping would wait behind a large batch.
+        if (context.Allowance.IsActive || context.HasHangingReads)
+        {
+            return false;
+        }
+
+        if (roleManager.Views.Newest is not { } view)
+        {
+            return true;
+        }
+
+        Task? fsync = context.Disk.PendingFsync;
+        fsync ??= context.Store.AdoptAsync(view, roleManager.Role == NodeRole.Primary).AsTask();
+        try
+        {
+            await fsync.WaitAsync(context.Settings.Timeouts.Disk, context.Time);
+            return true;
+        }
+        catch (TimeoutException)
+        {
+            return false;
+        }
     }
 
     private NodeStatus ToStatus(string name, PingReply? ping, MasterView? newestView)
@@ -233,6 +255,16 @@ internal sealed class StatusReporter(
             .. quarantined.Select(static store => store.Warning),
             .. roleManager.Scrubber.Warnings,
         ];
+        if (context.HasHangingReads)
+        {
+            warnings.Add("the disk of this node hangs in reads; check the disk");
+        }
+
+        if (context.Disk.Writes.Stall >= context.Settings.Timeouts.Disk && !context.Allowance.IsActive)
+        {
+            warnings.Add("the disk of this node hangs in writes; check the disk");
+        }
+
         if (!context.Settings.IsEligible && roleManager.Role != NodeRole.Cache)
         {
             warnings.Add(

@@ -80,6 +80,7 @@ internal sealed class InvalidationPoller
         while (true)
         {
             _context.SeenMembers.Record();
+            _roleManager.Reporter.ReportIfDiskIsLate();
             bool isCurrent = await RefreshAsync();
             _datagramMonitor.OnPolled(isCurrent, Period);
             if (isCurrent || _roleManager.Views.Newest is null)
@@ -136,7 +137,7 @@ internal sealed class InvalidationPoller
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(_context.Time);
             Reply<InvalidationReply>? answer = await _context.CallAsync(
                 view.Primary.Name,
-                node => node.Primary.GetInvalidationsAsync(request),
+                node => _roleManager.Reporter.ReportIfLateAsync(view, node.Primary.GetInvalidationsAsync(request)),
                 ReplyTimeout
             );
             if (answer is not { Value: { } reply })

@@ -48,7 +48,17 @@ internal sealed class PrimaryRole
         // Replication. If a part needs one that is created later, it gets a callback.
         _log = new LogTail(context.State);
         var registry = new RegistryRequests(context, State, views);
-        OtherMaster = new ReplicaProgress(context, State, _log, registry, views, readLease, readSource, WakeWrites);
+        OtherMaster = new ReplicaProgress(
+            context,
+            State,
+            _log,
+            registry,
+            roleManager.Reporter,
+            views,
+            readLease,
+            readSource,
+            WakeWrites
+        );
         Verifier = new PrimaryVerifier(context, State, OtherMaster, views, readLease, readSource);
 
         // Messages and changes, for the processes that poll this primary.
@@ -132,7 +142,7 @@ internal sealed class PrimaryRole
         | ProblemIf(State.HasStoreFailed, PrimaryProblems.DiskFailed)
         | ProblemIf(!State.HasEnoughInSync, PrimaryProblems.TooFewInSync)
         | ProblemIf(State.IsInTransition, PrimaryProblems.Changing)
-        | ProblemIf(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
+        | ProblemIf(OtherMaster.IsMissing, PrimaryProblems.SecondaryLost);
 
     /// <summary>Enters the first view and starts the background loops.</summary>
     public void Start()

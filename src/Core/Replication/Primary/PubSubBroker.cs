@@ -31,6 +31,10 @@ internal sealed class PubSubBroker(
     /// <summary>The longest wait of a publisher. A silent session is closed before it ends.</summary>
     public static readonly TimeSpan MaxDrainTime = 1.4 * MaxSilence;
 
+    // After a takeover, publishers wait this long for the sessions of the previous primary. A later session still gets
+    // all messages, but its subscribers are missing in the replies to PUBLISH.
+    private static readonly TimeSpan TakeoverWait = TimeSpan.FromMilliseconds(200);
+
     private static readonly TimeSpan PollWait = MaxSilence / 2;
     private static readonly Refusal Gap = new(
         RefusalCode.Gone,
@@ -48,13 +52,13 @@ internal sealed class PubSubBroker(
     // An empty log shows that there was no earlier primary.
     private readonly bool _hasPredecessor = context.State.Last != LogPosition.Zero;
     private long? _startedAt;
+    private long _offsetAtStart;
 
     /// <summary>True while the sessions of the previous primary may still be on their way to this one.</summary>
-    public bool AwaitsSessions =>
-        _hasPredecessor && (_startedAt is not { } startedAt || context.TimeSince(startedAt) < MaxSilence);
+    public bool AwaitsSessions => HasTakenOverWithin(MaxSilence);
 
     /// <summary>True if publishers must wait for sessions.</summary>
-    public bool MayHaveSessions => _sessions.Count > 0 || AwaitsSessions;
+    public bool MayHaveSessions => _sessions.Count > 0 || HasTakenOverWithin(TakeoverWait);
 
     /// <summary>Begins to serve. Called when the primary has applied the whole log that it took over.</summary>
     public void Start()
@@ -62,11 +66,18 @@ internal sealed class PubSubBroker(
         _startedAt = context.Timestamp;
         backlog.ResetUnlessAt(context.State.Applied);
         backlog.ClearReceivers();
+        _offsetAtStart = backlog.Messages.EndOffset;
     }
 
     /// <summary>Returns whether PUBLISH must wait, because a session has not confirmed too many messages.</summary>
     public bool IsFull()
     {
+        // A session that is still on its way has confirmed nothing since the takeover.
+        if (AwaitsSessions && backlog.Messages.EndOffset - _offsetAtStart >= MessageBacklog.MaxUnconfirmedBytes)
+        {
+            return true;
+        }
+
         if (backlog.Messages.EndOffset - _confirmedOffset >= MessageBacklog.MaxUnconfirmedBytes)
         {
             CloseSilentSessions();
@@ -120,6 +131,9 @@ internal sealed class PubSubBroker(
         }
     }
 
+    private bool HasTakenOverWithin(TimeSpan time) =>
+        _hasPredecessor && (_startedAt is not { } startedAt || context.TimeSince(startedAt) < time);
+
     private async Task<Reply<MessageReply>> DrainAsync(MessageRequest request)
     {
         if (request.Position is not { } position || backlog.Messages.Find(position) is not { } publication)
@@ -128,14 +142,14 @@ internal sealed class PubSubBroker(
         }
 
         long began = context.Timestamp;
-        while (AwaitsSessions || _confirmedOffset < publication.EndOffset)
+        while (HasTakenOverWithin(TakeoverWait) || _confirmedOffset < publication.EndOffset)
         {
             if (context.TimeSince(began) >= MaxDrainTime)
             {
                 break;
             }
 
-            if (!await _confirmed.WaitAsync(MaxSilence / 5, context.Time, context.Stopping))
+            if (!await _confirmed.WaitAsync(TakeoverWait / 4, context.Time, context.Stopping))
             {
                 CloseSilentSessions();
             }

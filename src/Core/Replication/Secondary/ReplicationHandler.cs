@@ -18,6 +18,7 @@ namespace Diststore.Core.Replication.Secondary;
 internal sealed class ReplicationHandler(NodeContext context, RoleManager roleManager)
 {
     private Task _applying = Task.CompletedTask;
+    private (long Epoch, LogPosition Last, Task<AppendResult> Result)? _lastAppend;
 
     /// <summary>Persists a batch that continues the log, and applies the log up to the committed position.</summary>
     public async Task<ReplicateReply> ReplicateAsync(ReplicateRequest request)
@@ -40,11 +41,9 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return new ReplicateReply(request.Commit);
         }
 
-        context.Allowance.Begin(request.Batch);
-
         // The store runs its operations in order. The append is started before ApplyAsync, so that the reply need not
         // wait until earlier batches are applied.
-        ValueTask<AppendResult> append = context.Store.AppendAsync(request.View.Epoch, request.Batch);
+        Task<AppendResult> append = AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
         AppendResult result = await append;
         return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refuse();
@@ -140,6 +139,21 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
 
         roleManager.ReadLease.Grant();
         return true;
+    }
+
+    // The primary repeats a batch after each timeout. A repeat joins the append that is under way. Otherwise a disk that
+    // hangs would collect copies of the batch, and each would renew its allowance.
+    private Task<AppendResult> AppendAsync(long epoch, Batch batch)
+    {
+        if (_lastAppend is { Result.IsCompleted: false } last && last.Epoch == epoch && last.Last == batch.Last)
+        {
+            return last.Result;
+        }
+
+        context.Allowance.Begin(batch);
+        Task<AppendResult> result = context.Store.AppendAsync(epoch, batch).AsTask();
+        _lastAppend = (epoch, batch.Last, result);
+        return result;
     }
 
     private bool AcceptsBatches() =>

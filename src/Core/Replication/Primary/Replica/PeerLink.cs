@@ -22,6 +22,12 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
 
     public MasterId Peer => peer;
 
+    /// <summary>The calls that change the other master's log.</summary>
+    public ReplicaCalls LogCalls => field ??= owner.CreateCalls(this, view);
+
+    /// <summary>The calls that ask the other master to confirm the epoch. They do not wait for its disk.</summary>
+    public ReplicaCalls Confirmations => field ??= owner.CreateCalls(this, view);
+
     /// <summary>The last sequence that the other master has persisted; -1 until it reports one in this view.</summary>
     public long AcknowledgedSequence { get; private set; } = -1;
 
@@ -81,13 +87,12 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
         TimeSpan allowance = NextAllowance(batch);
-        ReplicateReply? reply = await context.CallAsync(
-            peer.Name,
-            () =>
+        ReplicateReply? reply = await LogCalls.CallAsync(
+            node =>
                 allowance > TimeSpan.Zero
-                    ? context.Transport.CallInChunksAsync<ReplicateReply>(context.Transport.Node(peer.Name), request)
-                    : context.Transport.Node(peer.Name).Replica.ReplicateAsync(request),
-            context.Settings.ReplyTimeout + allowance
+                    ? context.Transport.CallInChunksAsync<ReplicateReply>(node, request)
+                    : node.Replica.ReplicateAsync(request),
+            allowance
         );
         if (!owner.IsCurrent(this))
         {
@@ -102,11 +107,14 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             return;
         }
 
+        if (reply is not null)
+        {
+            owner.OnRefused(this, reply.View, "it refused a batch");
+        }
+
         // The loop in RunAsync sends again until ReplicaProgress replaces or ends this link, normally because a new
         // view removes the other master. While the registry is down, no such view comes. Writes then continue as soon
         // as the other master answers again.
-        string reason = reply is null ? "it did not answer a batch in time" : "it refused a batch";
-        owner.OnRefused(this, reply?.View, reason);
         await context.Delay(NodeContext.RetryPause);
     }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -10,11 +11,13 @@ namespace Diststore.Core.Replication.Primary.Replica;
 /// <remarks>
 /// It calls <c>wakeWrites</c> when the other master has persisted more, or is no longer the synchronous replica.
 /// </remarks>
+[SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer needs no disposal.")]
 internal sealed class ReplicaProgress(
     NodeContext context,
     PrimaryState primary,
     LogTail log,
     RegistryRequests registry,
+    FailureReporter reporter,
     ViewTracker views,
     ReadLease readLease,
     ReadSourceTracker readSource,
@@ -29,6 +32,7 @@ internal sealed class ReplicaProgress(
     private static readonly Refusal Compacted = new(RefusalCode.Gone, "tombstones that the learner needs were purged");
 
     private PeerLink? _link; // set while batches are sent
+    private CancellationTokenSource _viewEnded = new();
     private long _attempt; // number of the learner's current sync attempt
 
     // The end of the log when the primary began to send its batches to the learner. Once the learner has persisted this
@@ -69,6 +73,9 @@ internal sealed class ReplicaProgress(
         }
     }
 
+    /// <summary>True if writes wait for a master that does not answer, or that is being dropped.</summary>
+    public bool IsMissing => State == ReplicaState.Dropping || _link?.Confirmations.IsSilent == true;
+
     /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
     public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
 
@@ -108,6 +115,8 @@ internal sealed class ReplicaProgress(
             Volatile.Write(ref _confirmedSequence, view.OtherInSync ? context.State.Applied.Sequence : Unknown);
         }
 
+        CancellationTokenSource formerView = _viewEnded;
+        _viewEnded = new CancellationTokenSource();
         TransitionTo(ReplicaState.None);
         if (view.OtherInSync && view.Other is { } other)
         {
@@ -116,6 +125,9 @@ internal sealed class ReplicaProgress(
             TransitionTo(ReplicaState.InSync);
             context.RunInBackground(ReconcileLogAsync(_link, view));
         }
+
+        // Otherwise strong reads would go on waiting for a master that this view has removed.
+        formerView.Cancel();
     }
 
     /// <summary>
@@ -132,29 +144,34 @@ internal sealed class ReplicaProgress(
     }
 
     /// <summary>Stops replicating, because the primary role has ended.</summary>
-    public void End() => TransitionTo(ReplicaState.None);
+    public void End()
+    {
+        TransitionTo(ReplicaState.None);
+        _viewEnded.Cancel();
+    }
+
+    /// <summary>Creates a series of calls for a link.</summary>
+    public ReplicaCalls CreateCalls(PeerLink link, MasterView view) =>
+        new(context, reporter, view, reason => OnLost(link, reason), _viewEnded.Token);
 
     /// <summary>Wakes the link to the other master, so that it sends a new batch or a new committed position.</summary>
     public void Wake() => _link?.Wake();
 
     /// <summary>
     /// Asks the other master whether the epoch is still the newest. If the reply has a newer view, this node adopts
-    /// that view. After any other refusal, or without a reply, the other master counts as lost.
+    /// that view. After any other refusal, the other master counts as lost.
     /// </summary>
     public async Task<bool> ConfirmAsync(MasterView view, MasterId peer)
     {
-        PeerLink? link = _link;
+        PeerLink link = _link!; // a synchronous replica has one
         var request = new ConfirmRequest(view, peer);
-        MasterReply? reply = await context.CallAsync(peer.Name, () =>
-            context.Transport.Node(peer.Name).Replica.ConfirmEpochAsync(request)
-        );
-        if (reply is { Granted: true })
+        MasterReply? reply = await link.Confirmations.CallAsync(node => node.Replica.ConfirmEpochAsync(request));
+        if (reply is { Granted: false })
         {
-            return true;
+            OnRefused(link, reply.View, "it did not confirm the epoch");
         }
 
-        OnRefused(link, reply?.View, "it did not confirm the epoch");
-        return false;
+        return reply is { Granted: true };
     }
 
     /// <summary>Starts or restarts a learner's sync.</summary>
@@ -281,16 +298,16 @@ internal sealed class ReplicaProgress(
     }
 
     /// <summary>
-    /// Handles a missing answer or a refusal. If the other master knows a newer view, adopts that view. Otherwise the
-    /// other master counts as lost.
+    /// Handles a refusal. If the other master knows a newer view, adopts that view. Otherwise the other master counts
+    /// as lost.
     /// </summary>
-    public void OnRefused(PeerLink? link, MasterView? peerView, string reason)
+    public void OnRefused(PeerLink link, MasterView? peerView, string reason)
     {
         if (peerView?.Epoch > View.Epoch)
         {
             views.Adopt(peerView);
         }
-        else if (link is not null)
+        else
         {
             OnLost(link, reason);
         }
@@ -376,15 +393,22 @@ internal sealed class ReplicaProgress(
     private async Task ReconcileLogAsync(PeerLink link, MasterView view)
     {
         var request = new ReconcileLogRequest(view, link.Peer, log.Epochs, log.Last);
-        ReplicateReply? reply = await context.CallAsync(link.Peer.Name, () =>
-            context.Transport.Node(link.Peer.Name).Replica.ReconcileLogAsync(request)
-        );
-        if (!IsCurrent(link))
+        ReplicateReply? reply = null;
+        while (reply is null && IsCurrent(link))
+        {
+            reply = await link.LogCalls.CallAsync(node => node.Replica.ReconcileLogAsync(request));
+            if (reply is null)
+            {
+                await context.Delay(NodeContext.RetryPause);
+            }
+        }
+
+        if (reply is null || !IsCurrent(link))
         {
             return;
         }
 
-        if (reply?.Persisted is { } end)
+        if (reply.Persisted is { } end)
         {
             if (log.Epochs.Contains(end, log.Last))
             {
@@ -396,7 +420,7 @@ internal sealed class ReplicaProgress(
             context.Log.Diverged(link.Peer, end);
         }
 
-        OnRefused(link, reply?.View, reply is null ? "it did not answer in the new view" : "it refused the new view");
+        OnRefused(link, reply.View, "it refused the new view");
     }
 
     private void AdmitIfCaughtUp()

@@ -1,0 +1,103 @@
+namespace Diststore.Core.Storage;
+
+/// <summary>
+/// Knows how long the operations of a store have waited for the disk. <see cref="FailureReportingStore"/> reports
+/// them. Thread-safe.
+/// </summary>
+internal sealed class DiskMonitor(TimeProvider time)
+{
+    // Each kind of read and each open snapshot has its own entry, because each has its own threads. Otherwise reads
+    // that finish from memory would hide those that hang. Guarded by itself.
+    private readonly HashSet<PendingOperations> _reads = [];
+    private volatile Task? _fsync;
+    private long _lastFsyncTicks; // volatile
+
+    public PendingOperations Writes { get; } = new(time);
+
+    /// <summary>The longest time for which reads of one kind have waited while none of them has finished.</summary>
+    public TimeSpan ReadStall
+    {
+        get
+        {
+            lock (_reads)
+            {
+                return _reads.Max(static reads => reads.Stall);
+            }
+        }
+    }
+
+    /// <summary>A write that is under way and ends with an fsync, if there is one.</summary>
+    public Task? PendingFsync => _fsync is { IsCompleted: false } pending ? pending : null;
+
+    /// <summary>The duration of the last write that ended with an fsync.</summary>
+    public TimeSpan LastFsync
+    {
+        get => TimeSpan.FromTicks(Volatile.Read(ref _lastFsyncTicks));
+        set => Volatile.Write(ref _lastFsyncTicks, value.Ticks);
+    }
+
+    public void OnFsyncBegun(Task write) => _fsync = write;
+
+    public PendingOperations AddReads()
+    {
+        var reads = new PendingOperations(time);
+        lock (_reads)
+        {
+            _reads.Add(reads);
+        }
+
+        return reads;
+    }
+
+    public void Remove(PendingOperations reads)
+    {
+        lock (_reads)
+        {
+            _reads.Remove(reads);
+        }
+    }
+}
+
+/// <summary>Counts the operations of one kind that are under way. Thread-safe.</summary>
+internal sealed class PendingOperations(TimeProvider time)
+{
+    private readonly Lock _lock = new();
+    private int _count; // guarded by _lock
+    private long _progressedAt; // a timestamp; guarded by _lock
+
+    /// <summary>The time for which operations have waited while none has finished.</summary>
+    public TimeSpan Stall
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _count == 0 ? TimeSpan.Zero : time.GetElapsedTime(_progressedAt);
+            }
+        }
+    }
+
+    public void Begin()
+    {
+        lock (_lock)
+        {
+            _count++;
+            if (_count == 1)
+            {
+                _progressedAt = time.GetTimestamp();
+            }
+        }
+    }
+
+    public void End()
+    {
+        lock (_lock)
+        {
+            _count--;
+            if (_count > 0)
+            {
+                _progressedAt = time.GetTimestamp();
+            }
+        }
+    }
+}
