@@ -8,6 +8,30 @@ namespace Diststore.Simulation;
 /// <summary>Searches for a seed that detects a mutation.</summary>
 internal static class MutationSearch
 {
+    // The scenario of SickMasters that detects a mutation.
+    private static readonly Dictionary<string, string> SickScenarios = new()
+    {
+        ["AllowanceIgnored"] = "HungDiskInLargeBatch",
+        ["BacklogOverflowsAfterTakeover"] = "FloodAfterTakeover",
+        ["CutLinkNeverDrops"] = "CutBetweenMasters",
+        ["DiskHasFixedDeadline"] = "EquallySlowDisks",
+        ["DisksNotCompared"] = "HungDisk",
+        ["DropWithoutWrite"] = "HungPrimaryDropsSecondary",
+        ["FailoverAwaitsAllPings"] = "FrozenPrimary",
+        ["FirstTimeoutDrops"] = "AllDisksHang",
+        ["HangingReadsIgnored"] = "HungReads",
+        ["LateCallNotReported"] = "FrozenSecondary",
+        ["LostPrimaryCallsGoOn"] = "FrozenPrimary",
+        ["LostSecondaryCallsGoOn"] = "FrozenSecondary",
+        ["MissedPingsRemoveMaster"] = "SharedPause",
+        ["NewPrimaryNotSpared"] = "StallOfNewPrimary",
+        ["PingsAddFsyncs"] = "PingsAtSlowDisk",
+        ["PublishAwaitsAllSessions"] = "FrozenPrimary",
+        ["RegistryPauseCounts"] = "PausedRegistry",
+        ["RegistryTrustsOwnLinks"] = "BriefCutAtRegistry",
+        ["SharedSilenceCounts"] = "SharedPause",
+    };
+
     /// <summary>
     /// Runs seeds with one mutation until a seed detects it. Returns that seed and its failure, or null. <paramref
     /// name="knownSeed"/> runs first, alone. Throws if the seed also fails without the bug, because it then proves
@@ -64,6 +88,7 @@ internal static class MutationSearch
         TimeSpan faults = TimeSpan.FromSeconds(20);
         Action scenario = name switch
         {
+            _ when SickScenarios.TryGetValue(name, out string? sick) => () => SickMasters.Run(sick, seed),
             "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithReadLease(),
             "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),

@@ -202,7 +202,7 @@ internal sealed class SickMasters
     // One master resumes a little before the other.
     private void SharedPause()
     {
-        Pause(Second * (3 + _pump.Random.NextDouble()), _primary, _secondary);
+        Pause(Second * (2 + (12 * _pump.Random.NextDouble())), _primary, _secondary);
         Pause(0.3 * Second, _pump.Pick(_cluster.Masters));
         RequireSameView(3 * Second);
     }

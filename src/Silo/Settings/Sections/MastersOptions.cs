@@ -38,7 +38,10 @@ internal sealed record MastersOptions
     [Range(typeof(Duration), "00:00:01", "1.00:00:00")]
     public Duration IdempotencyRetention { get; set; } = new(TimeSpan.FromMinutes(10));
 
-    /// <summary>Time to wait for a reply of the other master before it counts as lost.</summary>
+    /// <summary>
+    /// Time to wait for a reply of another node or voter. A master is replaced if it is silent for about half of it, or
+    /// if its disk is this far behind the other master's. For that and for voters, at least 0.5 s is used.
+    /// </summary>
     [Range(typeof(Duration), "00:00:00.05", "00:00:04")]
     public Duration ReplyTimeout { get; set; } = new(TimeSpan.FromSeconds(1));
 }
