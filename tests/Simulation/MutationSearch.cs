@@ -104,6 +104,13 @@ internal static class MutationSearch
                 FailoverScenarios.RunSingleFault(seed),
             "GapIgnored" => () => FailoverScenarios.RunTwoFailoversDuringPause(seed),
             "PollRepeatsMessages" or "LateWriteOvertakes" => () => FailoverScenarios.RunRandomFaults(seed),
+            "VotersSaveForReads" or "VotersHedgeChanges" => () => new SickVoters(seed).RunOneSlowChange(),
+            "VotersNotRemembered" => () => new SickVoters(seed).RunFormerVotersLosingDisks(),
+            "VotersFixedTimeout" => () => new SickVoters(seed).RunSlowDisksWithRival(),
+            "VotersWaitAfterRefusal"
+            or "VotersSearchAfterRefusal"
+            or "VotersOwnNotFirst"
+            or "VotersLastAnswerIgnored" => () => new SickVoters(seed).RunSilentVoter(hasHungDisk: false),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(faults),
             _ => () => RunLoad(name, seed, faults),
         };

@@ -85,6 +85,9 @@ internal class SingleFlight<TKey, T>
 /// <summary>Shares the calls of one operation. It needs no key, so it uses the empty tuple.</summary>
 internal sealed class SingleFlight<T>(Func<Task<T>> call) : SingleFlight<ValueTuple, T>
 {
+    /// <summary>Joins the running call, or starts one.</summary>
+    public Task<T> JoinAsync() => JoinAsync(key: default, call, out _);
+
     /// <summary>Returns the result of a call that begins now or later.</summary>
     public Task<T> NextAsync() => NextAsync(key: default, call);
 }

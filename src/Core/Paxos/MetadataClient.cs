@@ -11,37 +11,85 @@ namespace Diststore.Core.Paxos;
 /// <param name="time">The clock.</param>
 public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList<string>> addresses, TimeProvider time)
 {
-    /// <summary>The timeout of a call to one voter. It includes that voter's own calls to the other voters.</summary>
-    public static readonly TimeSpan AttemptTimeout = Proposer.Timeout + TimeSpan.FromSeconds(1);
+    private const int MaxChangeAttempts = 3;
 
-    /// <summary>The time after which a failed read or change is no longer retried.</summary>
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
-
-    // If a voter has not answered within this time, the client also asks the next one.
-    private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(300);
+    // If a voter has not answered a read within this time, the client also asks the next one.
+    private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    private volatile string? _lastAnsweredAddress; // the next call tries this address first
+    private volatile string? _lastAnsweredAddress;
+
+    /// <summary>The timeouts.</summary>
+    public VoterTimeouts Timeouts { get; init; } = VoterTimeouts.Default;
+
+    /// <summary>
+    /// The address of this process. If it is a voter, it is asked first, because it cannot be frozen while the client
+    /// runs. Otherwise the client begins with the voter that answered last.
+    /// </summary>
+    public string? OwnAddress { get; init; }
 
     /// <summary>Returns the current value.</summary>
     /// <exception cref="MetadataUnavailableException">No voter answers, or no majority.</exception>
-    public async Task<MetadataValue> GetAsync() => (await CallAsync(static voter => voter.GetAsync())).Reply;
+    public async Task<MetadataValue> GetAsync()
+    {
+        long began = time.GetTimestamp();
+        while (true)
+        {
+            var calls = new List<Task<MetadataValue>>();
+            foreach (string address in OrderAddresses())
+            {
+                calls.Add(CallAsync(address, static voter => voter.GetAsync()));
+                if (await WaitForSuccessAsync(calls, HedgeDelay) is { } answeredCall)
+                {
+                    return await answeredCall;
+                }
+            }
 
-    /// <summary>Changes the cluster metadata. A change that was sent several times is done once.</summary>
+            if (await WaitForSuccessAsync(calls, Timeouts.Attempt) is { } lateCall)
+            {
+                return await lateCall;
+            }
+
+            if (time.GetElapsedTime(began) > Timeouts.Retries)
+            {
+                throw FailureOf(calls);
+            }
+
+            await Task.Delay(RetryPause, time);
+        }
+    }
+
+    /// <summary>
+    /// Changes the cluster metadata. It asks one voter at a time, because a second proposer would undo the promises of
+    /// the first. A change that was sent several times is done once.
+    /// </summary>
     /// <exception cref="MetadataUnavailableException">
     /// No voter answers, or no majority. The outcome is unknown.
     /// </exception>
     public async Task<ProposalReply> ChangeAsync(MetadataChange change)
     {
-        (ProposalReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
-        if (reply.Outcome == ProposalOutcome.Refused && isRepeated)
+        var calls = new List<Task<ProposalReply>>();
+        string address = OrderAddresses().First();
+        while (true)
         {
-            // The change was sent more than once. One of its other attempts may have succeeded, and a later change may
-            // have overwritten the result.
-            return reply with { Outcome = ProposalOutcome.Unknown };
-        }
+            calls.Add(CallAsync(address, voter => voter.ChangeAsync(change)));
+            if (await WaitForSuccessAsync(calls, Timeouts.Attempt) is { } answeredCall)
+            {
+                // An earlier attempt may have succeeded, and a later change may have overwritten the result.
+                ProposalReply reply = await answeredCall;
+                bool isUnknown = reply.Outcome == ProposalOutcome.Refused && calls.Count > 1;
+                return isUnknown ? reply with { Outcome = ProposalOutcome.Unknown } : reply;
+            }
 
-        return reply;
+            if (calls.Count == MaxChangeAttempts)
+            {
+                throw FailureOf(calls);
+            }
+
+            // A read finds a voter that reaches a majority. The next voter of the list could be frozen.
+            await GetAsync();
+            address = _lastAnsweredAddress!;
+        }
     }
 
     /// <summary>
@@ -54,7 +102,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         List<Task<IAmAliveTable>> pendingCalls =
         [
             .. addresses()
-                .Select(address => transport.At(address).ReportAliveAsync(own: null).WaitAsync(AttemptTimeout, time)),
+                .Select(address => transport.At(address).ReportAliveAsync(own: null).WaitAsync(Timeouts.Attempt, time)),
         ];
         var replies = new List<IAmAliveTable>();
         int majority = (pendingCalls.Count / 2) + 1;
@@ -92,49 +140,22 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
 
         async Task<bool> ReportAsync(string address)
         {
-            Task<IAmAliveTable> report = transport.At(address).ReportAliveAsync(own).WaitAsync(AttemptTimeout, time);
+            Task<IAmAliveTable> report = transport.At(address).ReportAliveAsync(own).WaitAsync(Timeouts.Attempt, time);
             await report.IgnoreFailure();
             return report.IsCompletedSuccessfully;
         }
     }
 
-    // Returns the first reply of any voter. IsRepeated is true if the call may have been sent more than once.
-    private async Task<(T Reply, bool IsRepeated)> CallAsync<T>(Func<IVoter, Task<T>> call)
+    private IEnumerable<string> OrderAddresses() =>
+        addresses()
+            .OrderByDescending(address => address == OwnAddress)
+            .ThenByDescending(address => address == _lastAnsweredAddress);
+
+    private async Task<T> CallAsync<T>(string address, Func<IVoter, Task<T>> call)
     {
-        long began = time.GetTimestamp();
-        bool isRepeated = false;
-        while (true)
-        {
-            var calls = new List<Task<T>>();
-            foreach (string address in addresses().OrderByDescending(address => address == _lastAnsweredAddress))
-            {
-                calls.Add(CallOneAsync(address));
-                if (await WaitForSuccessAsync(calls, HedgeDelay) is { } answeredCall)
-                {
-                    return (answeredCall.Result, IsRepeated: isRepeated || calls.Count > 1);
-                }
-            }
-
-            if (await WaitForSuccessAsync(calls, AttemptTimeout) is { } lateCall)
-            {
-                return (lateCall.Result, IsRepeated: true);
-            }
-
-            if (time.GetElapsedTime(began) > Timeout)
-            {
-                throw FailureOf(calls);
-            }
-
-            isRepeated = true;
-            await Task.Delay(RetryPause, time);
-        }
-
-        async Task<T> CallOneAsync(string address)
-        {
-            T reply = await call(transport.At(address)).WaitAsync(AttemptTimeout, time);
-            _lastAnsweredAddress = address;
-            return reply;
-        }
+        T reply = await call(transport.At(address)).WaitAsync(Timeouts.Attempt, time);
+        _lastAnsweredAddress = address;
+        return reply;
     }
 
     // Prefers a voter's own explanation to an error of the transport.

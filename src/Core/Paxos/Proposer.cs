@@ -18,13 +18,17 @@ namespace Diststore.Core.Paxos;
 /// <param name="ownVoter">The voter of this process.</param>
 internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDiscovery discovery, Voter ownVoter)
 {
-    /// <summary>The timeout of a change, with all its attempts.</summary>
-    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
-
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
 
     private long _highestBallotNumber;
+
+    private enum Verdict
+    {
+        Granted, // by a majority
+        Refused, // a majority has answered, but some of it has promised a higher ballot
+        Silent, // no majority has answered
+    }
 
     /// <summary>
     /// Reads the current value without a Paxos round. Returns null if no majority agrees on a value, or if the voters
@@ -50,7 +54,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
 
     /// <summary>Returns whether a majority of these voters answers, and may vote.</summary>
     public async Task<bool> IsMajorityVotingAsync(VoterSet voters) =>
-        HasMajority(voters, await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id)));
+        IsGranted(voters, await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id)));
 
     /// <summary>Changes the value and returns the chosen one.</summary>
     /// <param name="edit">
@@ -67,13 +71,13 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         {
             // The search may adopt a newer generation, and then discards this voter's state.
             change.VotersToAsk ??= await discovery.FindVotersAsync();
-            bool hasMajority = await RunRoundAsync(change);
+            Verdict verdict = await RunRoundAsync(change);
             if (change.IsComplete)
             {
                 return change.Chosen!;
             }
 
-            if (context.Time.GetElapsedTime(began) + pause > Timeout)
+            if (context.Time.GetElapsedTime(began) > context.Timeouts.Retries)
             {
                 // The caller's change has succeeded, and only the last steps of a change of the voters remain. A
                 // later round completes them.
@@ -86,27 +90,32 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
                 throw new MetadataUnavailableException(VoterAdvice.NoMajorityWithout(silent));
             }
 
-            if (!hasMajority)
+            if (verdict != Verdict.Granted)
             {
                 await Task.Delay(pause * context.Random.NextDouble(), context.Time);
                 pause = pause * 2 < MaxPause ? pause * 2 : MaxPause;
-                change.VotersToAsk = null; // the next attempt looks for the voters again
+            }
+
+            // The next attempt looks for the voters only if they were silent, because the search waits for each one.
+            if (verdict == Verdict.Silent)
+            {
+                change.VotersToAsk = null;
             }
         }
     }
 
-    // Runs one Paxos round with a new ballot: collects promises, then asks the voters to accept the next value. Returns
-    // false if no majority has granted a phase. Otherwise a value was chosen, or other voters must be asked.
-    private async Task<bool> RunRoundAsync(ChangeInProgress change)
+    // Runs one Paxos round with a new ballot: collects promises, then asks the voters to accept the next value. If the
+    // verdict is Granted, a value was chosen, or other voters must be asked.
+    private async Task<Verdict> RunRoundAsync(ChangeInProgress change)
     {
         // Prepare: each voter promises to refuse lower ballots, and returns the value that it accepted last.
         VoterSet asked = change.VotersToAsk!;
         _highestBallotNumber++;
         var ballot = new Ballot(_highestBallotNumber, ownVoter.Incarnation);
         VoterReply[] promises = await AskAsync(asked, (voter, id) => voter.PrepareAsync(id, ballot));
-        if (!HasMajority(asked, promises))
+        if (!IsGranted(asked, promises))
         {
-            return false;
+            return FailureOf(asked, promises);
         }
 
         // If the newest value names other voters than the asked ones, the next round must ask the voters that it names.
@@ -116,7 +125,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.AfterChange)
         {
             change.VotersToAsk = newest.Voters;
-            return true;
+            return Verdict.Granted;
         }
 
         // Apply the change to the value with the highest ballot, or to the first value if no voter has accepted one.
@@ -132,9 +141,9 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
                 (voter, id) => voter.AcceptAsync(id, ballot, next, writeCounts),
                 allCallsEnded
             );
-            if (!HasMajority(asked, accepted))
+            if (!IsGranted(asked, accepted))
             {
-                return false;
+                return FailureOf(asked, accepted);
             }
 
             _ = SendWriteCountsAsync(asked, next.Voters, allCallsEnded.Task);
@@ -143,7 +152,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         // The value is chosen. A failure to write this process' own state is ignored, because a majority has the value.
         await calls.CallOwnOrNullAsync(voter => voter.RememberChosenVotersAsync(ballot, next));
         change.OnChosen(next);
-        return true;
+        return Verdict.Granted;
     }
 
     // Sends the voters each other's write counts (how often each has written its state to disk) after a change. With
@@ -156,15 +165,16 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         await AskAsync(asked, (voter, id) => voter.SaveWriteCountsAsync(id, writeCounts));
     }
 
-    // Calls all voters, and returns the granted replies once they are a majority or all calls have ended. Calls that
-    // have not ended by then continue in the background. The last call to end completes allCallsEnded.
+    // Calls all voters, and returns their replies once these are a majority or all calls have ended. Refusals count
+    // too. Otherwise a refused ballot would wait for a frozen voter. Calls that have not ended by then continue in the
+    // background. The last call to end completes allCallsEnded.
     private async Task<VoterReply[]> AskAsync(
         VoterSet voters,
         Func<IVoter, Guid, Task<VoterReply>> call,
         TaskCompletionSource? allCallsEnded = null
     )
     {
-        var granted = new Dictionary<Guid, VoterReply>();
+        var replies = new Dictionary<Guid, VoterReply>();
         var majorityOrAllEnded = new TaskCompletionSource();
         VoterId[] all = [.. voters.All];
         int pendingCalls = all.Length;
@@ -174,7 +184,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         }
 
         await majorityOrAllEnded.Task;
-        return [.. granted.Values];
+        return [.. replies.Values];
 
         async Task AskOneAsync(VoterId voter)
         {
@@ -191,10 +201,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
 
                 // A refusal is the paper's "conflict". The next ballot must exceed the promised one.
                 _highestBallotNumber = Math.Max(_highestBallotNumber, reply.Promised.Number);
-                if (reply.IsGranted)
-                {
-                    granted[voter.Id] = reply;
-                }
+                replies[voter.Id] = reply;
             }
 
             if (pendingCalls == 0)
@@ -202,7 +209,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
                 allCallsEnded?.TrySetResult();
             }
 
-            if (pendingCalls == 0 || voters.HasMajority(granted.Keys.ToHashSet()))
+            if (pendingCalls == 0 || voters.HasMajority(replies.Keys.ToHashSet()))
             {
                 majorityOrAllEnded.TrySetResult();
             }
@@ -212,9 +219,15 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
     private static bool HasMajority(VoterSet voters, VoterReply[] replies) =>
         voters.HasMajority(replies.Select(static reply => reply.Voter).ToHashSet());
 
+    private static bool IsGranted(VoterSet voters, VoterReply[] replies) =>
+        HasMajority(voters, replies) && replies.All(static reply => reply.IsGranted);
+
+    private static Verdict FailureOf(VoterSet voters, VoterReply[] replies) =>
+        HasMajority(voters, replies) ? Verdict.Refused : Verdict.Silent;
+
     // True if a majority has accepted a value at the same ballot.
     private static bool IsChosen(VoterSet voters, VoterReply[] replies) =>
-        HasMajority(voters, replies)
+        IsGranted(voters, replies)
         && replies.All(reply => reply.Accepted == replies[0].Accepted)
         && replies[0].Value is not null;
 

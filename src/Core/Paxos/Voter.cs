@@ -23,7 +23,11 @@ public sealed record VoterContext(
     TimeProvider Time,
     Random Random,
     ILogger Log
-);
+)
+{
+    /// <summary>The timeouts.</summary>
+    public VoterTimeouts Timeouts { get; init; } = VoterTimeouts.Default;
+}
 
 /// <summary>
 /// One of the processes that keep the cluster metadata. Any majority of these processes can read and change the
@@ -56,6 +60,7 @@ public sealed partial class Voter : IVoter
     private readonly RetryLog _saveFailures = new();
     private VoterState _state;
     private VoterState? _savedState;
+    private VoterState? _savingState; // the state of the save that began last
     private bool _mayVote; // false until the check for a restored disk has ended, see TryStartVotingOnceAsync
 
     /// <summary>
@@ -289,7 +294,8 @@ public sealed partial class Voter : IVoter
     /// <inheritdoc/>
     public async Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot)
     {
-        bool isGranted = await TryStartVotingAsync() && voter == Id && ballot > _state.Promised;
+        // The same ballot is granted again, because a voter whose address is changing is asked at both addresses.
+        bool isGranted = await TryStartVotingAsync() && voter == Id && ballot >= _state.Promised;
         if (isGranted)
         {
             _state = _state with { Promised = ballot };
@@ -515,13 +521,34 @@ public sealed partial class Voter : IVoter
         );
     }
 
-    private Task SaveAsync()
+    // Waits until the present state, or a later one, is on disk.
+    private async Task SaveAsync()
     {
         // A voter that already has a state on disk does not write again until it may vote. Otherwise a restored voter
         // could catch up with the write count that the others know, and its restore would stay undetected.
         bool mayWrite = _mayVote || _savedState is null;
         bool hasChanged = !ReferenceEquals(_state, _savedState);
-        return hasChanged && mayWrite ? _saves.NextAsync() : Task.CompletedTask;
+        if (!hasChanged || !mayWrite)
+        {
+            return;
+        }
+
+        // If the running save covers the state, no further save begins. Otherwise reads alone would keep a slow disk
+        // busy, because each save changes the write count.
+        bool isCovered = ReferenceEquals(_state, _savingState);
+        long neededWriteCount = isCovered ? _state.WriteCount : _state.WriteCount + 1;
+        try
+        {
+            while (_savedState is null || _savedState.WriteCount < neededWriteCount)
+            {
+                await _saves.JoinAsync().WaitAsync(_context.Timeouts.Attempt, _context.Time);
+            }
+        }
+        catch (TimeoutException)
+        {
+            // The caller has given up by now. Without this limit, calls would pile up for as long as the disk hangs.
+            throw new MetadataUnavailableException($"the disk of the voter at {_context.Address} does not answer");
+        }
     }
 
     // Always returns true or throws. The result exists only because SingleFlight needs one.
@@ -529,6 +556,7 @@ public sealed partial class Voter : IVoter
     {
         _state = _state with { WriteCount = _state.WriteCount + 1 };
         VoterState next = _state;
+        _savingState = next;
         try
         {
             await _context.Storage.SaveAsync(next);

@@ -11,9 +11,6 @@ namespace Diststore.Core.Paxos;
 /// <param name="ownVoter">The voter of this process, which is called without the transport.</param>
 internal sealed partial class VoterCalls(VoterContext context, Voter ownVoter)
 {
-    /// <summary>The timeout of one call to a voter.</summary>
-    public static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(500);
-
     private readonly ILogger _log = context.Log;
     private readonly Dictionary<string, RetryLog> _outages = []; // by address
     private volatile VoterId[] _silentVoters = [];
@@ -28,7 +25,7 @@ internal sealed partial class VoterCalls(VoterContext context, Voter ownVoter)
         try
         {
             IVoter voter = address == context.Address ? ownVoter : context.Transport.At(address);
-            return await call(voter).WaitAsync(ReplyTimeout, context.Time);
+            return await call(voter).WaitAsync(context.Timeouts.Vote, context.Time);
         }
         catch (Exception exception)
         {

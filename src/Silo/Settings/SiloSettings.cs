@@ -3,6 +3,7 @@ using System.Net;
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Paxos;
 using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Server.Connections.Cluster;
@@ -60,7 +61,11 @@ internal sealed record SiloSettings : CommonSettings
     public string VoterPath => Path.Combine(DataPath, "voter");
 
     /// <summary>The settings of the voter.</summary>
-    public VoterOptions Voter => new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys);
+    public VoterOptions Voter =>
+        new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys)
+        {
+            Timeouts = new VoterTimeouts(Masters.ReplyTimeout.Value),
+        };
 
     /// <summary>A warning if no cluster key protects the ports between the nodes, or <see langword="null"/>.</summary>
     public string? OpenPortsWarning =>

@@ -109,7 +109,7 @@ public sealed class VoterOperator : IDisposable
     }
 
     private MetadataClient CreateMetadataClient() =>
-        new(_connections, () => _options.JoinAddresses, TimeProvider.System);
+        new(_connections, () => _options.JoinAddresses, TimeProvider.System) { Timeouts = _options.Timeouts };
 
     private async Task<string> ShowAsync()
     {

@@ -24,6 +24,9 @@ public sealed record VoterOptions(
     IReadOnlyList<string> ClusterKeys
 )
 {
+    /// <summary>The timeouts.</summary>
+    public VoterTimeouts Timeouts { get; init; } = VoterTimeouts.Default;
+
     /// <summary>The entries of <see cref="JoinEntries"/>, each completed to <c>host:port</c>.</summary>
     public IReadOnlyList<string> JoinAddresses => [.. JoinEntries.Select(WithPort)];
 
@@ -90,11 +93,18 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             TimeProvider.System,
             new Random(),
             loggers.CreateLogger<Voter>()
-        );
+        )
+        {
+            Timeouts = options.Timeouts,
+        };
         _voter = new Voter(voterContext, folder.Saved);
         _scheduledVoter = new LocalVoter(_voter, _scheduler);
         _httpServer.Run(context => VoterServer.ServeAsync(context, _scheduledVoter));
-        Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System);
+        Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System)
+        {
+            Timeouts = options.Timeouts,
+            OwnAddress = _address,
+        };
     }
 
     /// <summary>The client for the cluster metadata.</summary>

@@ -133,6 +133,20 @@ public sealed class VoterTests
             return true;
         });
 
+    [Fact]
+    public Task A_voter_that_is_asked_at_two_addresses_promises_at_both() =>
+        NodeScheduler.RunAsync(new NodeScheduler(), async () =>
+        {
+            var a = new VoterId("a", Guid.NewGuid());
+            Voter voter = Start(new World(), a, new VoterSet(1, [a], []));
+            var ballot = new Ballot(5, Guid.NewGuid());
+
+            Assert.True((await voter.PrepareAsync(a.Id, ballot)).IsGranted);
+            Assert.True((await voter.PrepareAsync(a.Id, ballot)).IsGranted);
+            Assert.False((await voter.PrepareAsync(a.Id, ballot with { Number = 4 })).IsGranted);
+            return true;
+        });
+
     // Starts a voter that has written its state once, with a value of these voters.
     private static Voter Start(
         World world,

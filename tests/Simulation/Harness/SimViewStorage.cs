@@ -306,6 +306,18 @@ internal sealed class SimVoters : SimViewStorage
 
         public async Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
         {
+            // Like MetadataViewStorage, this reads first, and does not store the same content again.
+            StoredView current = await ReadAsync();
+            if (!Equals(current.Tag, read.Tag))
+            {
+                return false;
+            }
+
+            if (next == read.View && committed == read.Committed)
+            {
+                return true;
+            }
+
             storage._proposed.Add((next, committed));
             byte[] content = Encoding.ASCII.GetBytes(
                 string.Create(CultureInfo.InvariantCulture, $"{storage._proposed.Count - 1}")

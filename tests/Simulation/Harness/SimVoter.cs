@@ -17,12 +17,23 @@ internal sealed class SimVoter(
     public static readonly TimeSpan RestoreTime = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan SaveTimeStep = TimeSpan.FromMilliseconds(10);
 
-    private SimClock _clock = null!; // set when it starts
     private Guid? _restored; // the voter whose older state was restored last
 
     /// <summary>The content of the disk, or null for an empty one.</summary>
     public VoterState? Disk { get; private set; }
+
+    /// <summary>
+    /// The time that each save takes in addition to the usual few milliseconds; <see cref="TimeSpan.MaxValue"/> for a
+    /// hung disk. A new value also applies to the running save, and outlasts restarts.
+    /// </summary>
+    public TimeSpan SaveTime { get; set; }
+
+    public VoterTimeouts Timeouts { get; init; } = VoterTimeouts.Default;
+
+    /// <summary>The clock of the process that started last.</summary>
+    public SimClock Clock { get; private set; } = null!;
 
     public Voter? Voter => Service as Voter;
 
@@ -35,17 +46,20 @@ internal sealed class SimVoter(
     public void Start()
     {
         Scheduler = new SimScheduler(Pump, Name, Number);
-        _clock = SimClock.Drifting(Pump, Scheduler);
+        Clock = SimClock.Drifting(Pump, Scheduler);
         var voter = new Voter(
             new VoterContext(
                 Name,
                 listed,
                 this,
                 this,
-                _clock,
+                Clock,
                 new Random(Pump.Random.Next()),
                 logs.CreateLogger<Voter>()
-            ),
+            )
+            {
+                Timeouts = Timeouts,
+            },
             Disk
         );
         Service = voter;
@@ -97,8 +111,14 @@ internal sealed class SimVoter(
             Saved();
         }
 
+        TimeSpan began = Pump.Elapsed;
+        while (Pump.Elapsed - began < SaveTime)
+        {
+            await Task.Delay(SaveTimeStep, Clock);
+        }
+
         double milliseconds = Pump.Random.NextDouble() * (Pump.Random.Next(20) == 0 ? 60 : 3);
-        await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), _clock);
+        await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), Clock);
         Disk = state;
         Saved();
     }
@@ -119,7 +139,7 @@ internal sealed class SimVoter(
                 // The next attempt may find a majority.
             }
 
-            await Task.Delay(Pause, _clock);
+            await Task.Delay(Pause, Clock);
         }
     }
 }
@@ -136,17 +156,17 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
         public Task<VoterInfo> ProbeAsync(Guid voter) => CallAsync(v => v.ProbeAsync(voter));
 
-        public Task<VoterReply> ReadAcceptedAsync(Guid voter) => CallAsync(v => v.ReadAcceptedAsync(voter));
+        public Task<VoterReply> ReadAcceptedAsync(Guid voter) => VoteAsync(v => v.ReadAcceptedAsync(voter));
 
         public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) =>
-            CallAsync(v => v.PrepareAsync(voter, ballot));
+            VoteAsync(v => v.PrepareAsync(voter, ballot));
 
         public Task<VoterReply> AcceptAsync(
             Guid voter,
             Ballot ballot,
             MetadataValue value,
             IReadOnlyDictionary<Guid, long> writeCounts
-        ) => CallAsync(v => v.AcceptAsync(voter, ballot, value, writeCounts));
+        ) => VoteAsync(v => v.AcceptAsync(voter, ballot, value, writeCounts));
 
         public Task<VoterReply> SaveWriteCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> writeCounts) =>
             CallAsync(async v =>
@@ -171,6 +191,20 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
         public Task<VoterInfo> ResetToGenerationAsync(long generation) =>
             CallAsync(v => v.ResetToGenerationAsync(generation));
+
+        // Checks that the reply describes only saved state.
+        private Task<VoterReply> VoteAsync(Func<IVoter, Task<VoterReply>> call) =>
+            CallAsync(async voter =>
+            {
+                VoterReply reply = await call(voter);
+                if (network.HostAt(address) is SimVoter { Disk: { } disk } && disk.Id == reply.Voter)
+                {
+                    bool isSaved = disk.Promised >= reply.Promised && disk.Accepted >= reply.Accepted;
+                    self.Pump.Require(isSaved, "a voter has replied before its state was on disk");
+                }
+
+                return reply;
+            });
 
         private Task<T> CallAsync<T>(Func<IVoter, Task<T>> call) => network.CallAsync(self, address, call);
     }

@@ -7,13 +7,14 @@ namespace Diststore.Simulation.Scenarios;
 
 /// <summary>
 /// Five machines, three of which are the first voters, under random faults: lost, late and reordered messages, cut
-/// links, restarts, lost and restored disks and changes of the voters. Clients append numbers to a document. All that
-/// they see must be one history, and no number that was appended may be missing or doubled.
+/// links, restarts, slow, hung, lost and restored disks and changes of the voters. Clients append numbers to a
+/// document. All that they see must be one history, and no number that was appended may be missing or doubled.
 /// </summary>
 internal sealed class SimMetadata
 {
     private static readonly string[] JoinAddresses = ["a", "b", "c"];
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan SlowDiskTime = TimeSpan.FromSeconds(3); // the mean
     private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(2); // all replies and writeCounts have arrived
 
     private readonly Pump _pump;
@@ -65,6 +66,7 @@ internal sealed class SimMetadata
 
         _pump.Schedule(_pump.Exponential(TimeSpan.FromMilliseconds(300)), InjectNext);
         _pump.Schedule(faults * (_pump.Random.NextDouble() / 2), LosePower);
+        _pump.Schedule(faults * _pump.Random.NextDouble(), SlowDownDisks);
         _pump.RunUntil(faults);
         Heal();
         _pump.RunUntil(faults + Recovery);
@@ -167,7 +169,7 @@ internal sealed class SimMetadata
             });
         }
 
-        return await reply.Task.WaitAsync(2 * Proposer.Timeout, clock);
+        return await reply.Task.WaitAsync(machine.Timeouts.Attempt, clock);
     }
 
     // What was read must be an older or newer state of the same history, and not older than what was seen before.
@@ -225,6 +227,28 @@ internal sealed class SimMetadata
                 _pump.Schedule(_pump.Exponential(TimeSpan.FromMilliseconds(500)), () => RollBack(machine, copy));
                 break;
         }
+    }
+
+    // One disk or all disks are slow, or hang, for a while.
+    private void SlowDownDisks()
+    {
+        if (_isHealed)
+        {
+            return;
+        }
+
+        SimVoter[] machines = _pump.Random.Next(3) == 0 ? _machines : [_pump.Pick(_machines)];
+        foreach (SimVoter machine in machines)
+        {
+            bool hangs = _pump.Random.Next(4) == 0;
+            machine.SaveTime = hangs ? TimeSpan.MaxValue : TimeSpan.FromMilliseconds(_pump.Random.Next(100, 600));
+        }
+
+        _pump.Schedule(_pump.Exponential(SlowDiskTime), () =>
+        {
+            Array.ForEach(machines, static machine => machine.SaveTime = TimeSpan.Zero);
+            _pump.Schedule(_pump.Exponential(SlowDiskTime), SlowDownDisks);
+        });
     }
 
     // Only if the others know: a change that only this machine and a silent one have accepted is lost.
@@ -350,6 +374,7 @@ internal sealed class SimMetadata
         _network.HealLinks();
         foreach (SimVoter machine in _machines)
         {
+            machine.SaveTime = TimeSpan.Zero;
             machine.Scheduler.Resume();
             if (machine.Voter is null)
             {
