@@ -359,6 +359,8 @@ internal sealed partial class SimCluster
         {
             node.Drive.Slowness = slowness;
         }
+
+        (Storage as SimVoters)?.SetSaveTime(slowness);
     }
 
     public void StartIfDown(SimNode node)

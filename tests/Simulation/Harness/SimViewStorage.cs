@@ -203,6 +203,9 @@ internal sealed class SimVoters : SimViewStorage
 
     public override void ReturnTo(MasterView view) => throw new NotSupportedException("voters are never restored");
 
+    /// <summary>Sets <see cref="SimVoter.SaveTime"/> for all voters.</summary>
+    public void SetSaveTime(TimeSpan time) => Array.ForEach(_voters, voter => voter.SaveTime = time);
+
     /// <summary>Disturbs one voter after the other until a virtual time.</summary>
     public void Disturb(TimeSpan until)
     {
