@@ -86,7 +86,7 @@ internal sealed partial class MasterRegistryGrain(
     public Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence) =>
         _registry.AddToInSyncAsync(epoch, primary, learner, sequence);
 
-    public Task<ReportReply> ReportAsync(long epoch, string reporter) => _registry.ReportAsync(epoch, reporter);
+    public Task<ReportReply> ReportAsync(long epoch, string? reporter) => _registry.ReportAsync(epoch, reporter);
 
     public Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence) =>
         _registry.HandOverAsync(epoch, primary, sequence);

@@ -85,7 +85,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         NodeServices? services = null
     )
     {
-        var disk = new DiskMonitor(time);
+        var disk = new DiskMonitor(settings.Timeouts, time);
         _context = new NodeContext
         {
             Settings = settings,

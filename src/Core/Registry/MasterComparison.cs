@@ -104,7 +104,13 @@ internal sealed class MasterComparison(
         // The fault may be on the registry's own links, while the masters work well together.
         if (!master.IsMissedByOther)
         {
-            return timeouts.UnreportedSilence;
+            return timeouts.LongSilence;
+        }
+
+        // A large batch can cause a long garbage collection.
+        if (_primary.IsInAllowance || _secondary.IsInAllowance)
+        {
+            return timeouts.LongSilence;
         }
 
         return master == _primary && isPrimaryNew ? timeouts.SilenceOfNewPrimary : timeouts.Silence;
@@ -113,7 +119,7 @@ internal sealed class MasterComparison(
     private bool CannotDecide()
     {
         // A store that writes a large batch is slow without being sick.
-        bool hasAllowance = _primary.IsInAllowance || _secondary.IsInAllowance;
+        bool hasAllowance = _primary.IsExcused || _secondary.IsExcused;
         if (hasAllowance && IsAnswering(_primary) && IsAnswering(_secondary))
         {
             return true;
@@ -216,6 +222,8 @@ internal sealed class MasterComparison(
         public bool HasRestarted { get; set; }
 
         public bool IsInAllowance { get; set; }
+
+        public bool IsExcused => IsInAllowance && !HasWritten;
 
         public bool IsMissedByOther { get; set; }
 

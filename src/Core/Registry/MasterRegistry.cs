@@ -235,7 +235,7 @@ public sealed class MasterRegistry : IRegistry
     }
 
     /// <inheritdoc/>
-    public async Task<ReportReply> ReportAsync(long epoch, string reporter)
+    public async Task<ReportReply> ReportAsync(long epoch, string? reporter)
     {
         MasterView? view = await ReadAsync();
         if (view?.Epoch != epoch)
@@ -285,6 +285,11 @@ public sealed class MasterRegistry : IRegistry
             if (await comparison.RunAsync() is not { } lost)
             {
                 return comparison.HaveBothWritten;
+            }
+
+            if (_lost?.View.Epoch > lost.View.Epoch)
+            {
+                return false;
             }
 
             _lost = lost;

@@ -16,22 +16,24 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
     private LastReport? _lastReport;
 
     /// <summary>Sends a report, unless a newer view is known or the last report is recent.</summary>
-    public void Report(MasterView view)
+    public void Report(MasterView view, bool isAboutOwnDisk = false)
     {
         bool isRecent =
             _lastReport is { } last && last.Epoch == view.Epoch && context.TimeSince(last.Timestamp) < last.Pause;
         if (views.IsNewest(view) && !isRecent)
         {
-            context.RunInBackground(ReportNowAsync(view));
+            context.RunInBackground(ReportNowAsync(view, isAboutOwnDisk));
         }
     }
 
     /// <summary>Sends a report. Returns true if the registry has then seen both masters write.</summary>
-    public async Task<bool> ReportNowAsync(MasterView view)
+    public async Task<bool> ReportNowAsync(MasterView view, bool isAboutOwnDisk = false)
     {
         _lastReport = new LastReport(view.Epoch, context.Timestamp, ReportPeriod);
-        ReportReply? reply = await context.CallRegistryAsync(registry =>
-            registry.ReportAsync(view.Epoch, context.Name)
+        string? reporter = isAboutOwnDisk ? null : context.Name;
+        ReportReply? reply = await context.CallRegistryAsync(
+            registry => registry.ReportAsync(view.Epoch, reporter),
+            context.Settings.Timeouts.Comparison
         );
         if (reply is null)
         {
@@ -63,10 +65,10 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
     /// <summary>Sends a report if this node is one of two masters, and its own disk is late.</summary>
     public void ReportIfDiskIsLate()
     {
-        bool isLate = context.Disk.Writes.Stall >= context.Settings.Timeouts.Late || context.HasHangingReads;
+        bool isLate = context.Disk.Writes.Stall >= context.Settings.Timeouts.Late || context.Disk.HasHangingReads;
         if (isLate && views.Newest is { } view && IsOneOfTwoMasters(view))
         {
-            Report(view);
+            Report(view, isAboutOwnDisk: true);
         }
     }
 

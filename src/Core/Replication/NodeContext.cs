@@ -36,9 +36,6 @@ internal sealed class NodeContext
 
     public required DiskMonitor Disk { get; init; }
 
-    /// <summary>True if reads of the store wait, and none of their kind has finished for too long.</summary>
-    public bool HasHangingReads => Disk.ReadStall >= Settings.Timeouts.Disk;
-
     public StoreState State => Store.State;
 
     public IQuarantine Quarantine => Store.Quarantine;
@@ -208,13 +205,13 @@ internal sealed class NodeContext
     }
 
     /// <summary>Calls the registry. Returns <see langword="null"/> if no reply came in time.</summary>
-    public async Task<T?> CallRegistryAsync<T>(Func<IRegistry, Task<T>> call)
+    public async Task<T?> CallRegistryAsync<T>(Func<IRegistry, Task<T>> call, TimeSpan? timeout = null)
         where T : class?
     {
         AssertOnScheduler();
         try
         {
-            return await call(Transport.Registry).WaitAsync(Settings.ReplyTimeout, Time, Stopping);
+            return await call(Transport.Registry).WaitAsync(timeout ?? Settings.ReplyTimeout, Time, Stopping);
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {

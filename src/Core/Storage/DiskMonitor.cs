@@ -1,10 +1,12 @@
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Knows how long the operations of a store have waited for the disk. <see cref="FailureReportingStore"/> reports
 /// them. Thread-safe.
 /// </summary>
-internal sealed class DiskMonitor(TimeProvider time)
+internal sealed class DiskMonitor(FailureTimeouts timeouts, TimeProvider time)
 {
     // Each kind of read and each open snapshot has its own entry, because each has its own threads. Otherwise reads
     // that finish from memory would hide those that hang. Guarded by itself.
@@ -12,16 +14,16 @@ internal sealed class DiskMonitor(TimeProvider time)
     private volatile Task? _fsync;
     private long _lastFsyncTicks; // volatile
 
-    public PendingOperations Writes { get; } = new(time);
+    public PendingOperations Writes { get; } = new(timeouts.Disk, time);
 
-    /// <summary>The longest time for which reads of one kind have waited while none of them has finished.</summary>
-    public TimeSpan ReadStall
+    /// <summary>True if reads of one kind wait, and none of them has finished for too long.</summary>
+    public bool HasHangingReads
     {
         get
         {
             lock (_reads)
             {
-                return _reads.Max(static reads => reads.Stall);
+                return _reads.Any(static reads => reads.IsHanging);
             }
         }
     }
@@ -38,9 +40,10 @@ internal sealed class DiskMonitor(TimeProvider time)
 
     public void OnFsyncBegun(Task write) => _fsync = write;
 
-    public PendingOperations AddReads()
+    /// <summary>Adds a kind of reads. Those of many rows get more time, because they need it on a cold disk.</summary>
+    public PendingOperations AddReads(bool ofManyRows)
     {
-        var reads = new PendingOperations(time);
+        var reads = new PendingOperations(ofManyRows ? timeouts.Scan : timeouts.Disk, time);
         lock (_reads)
         {
             _reads.Add(reads);
@@ -59,7 +62,7 @@ internal sealed class DiskMonitor(TimeProvider time)
 }
 
 /// <summary>Counts the operations of one kind that are under way. Thread-safe.</summary>
-internal sealed class PendingOperations(TimeProvider time)
+internal sealed class PendingOperations(TimeSpan stallLimit, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private int _count; // guarded by _lock
@@ -76,6 +79,8 @@ internal sealed class PendingOperations(TimeProvider time)
             }
         }
     }
+
+    public bool IsHanging => Stall >= stallLimit;
 
     public void Begin()
     {

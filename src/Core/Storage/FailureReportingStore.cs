@@ -23,11 +23,10 @@ internal sealed class FailureReportingStore(
     Action<StoreFailedException> onWriteFailed
 ) : IStore
 {
-    private readonly PendingOperations _keyReads = disk.AddReads();
-    private readonly PendingOperations _multiReads = disk.AddReads();
-    private readonly PendingOperations _headerReads = disk.AddReads();
-    private readonly PendingOperations _listings = disk.AddReads();
-    private readonly PendingOperations _scans = disk.AddReads();
+    private readonly PendingOperations _keyReads = disk.AddReads(ofManyRows: false);
+    private readonly PendingOperations _multiReads = disk.AddReads(ofManyRows: true);
+    private readonly PendingOperations _listings = disk.AddReads(ofManyRows: true);
+    private readonly PendingOperations _scans = disk.AddReads(ofManyRows: true);
 
     public Guid Id => inner.Id;
 
@@ -68,7 +67,7 @@ internal sealed class FailureReportingStore(
         ObserveWrite(inner.WriteChangesAsync(epoch, page));
 
     public ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom) =>
-        ObserveWrite(inner.CollectTombstonesAsync(orderedBefore, keepFrom));
+        ObserveAsync(inner.CollectTombstonesAsync(orderedBefore, keepFrom), kind: null, onWriteFailed);
 
     public ValueTask<Entry?> ReadAsync(string key) => ObserveRead(inner.ReadAsync(key), _keyReads);
 
@@ -89,15 +88,16 @@ internal sealed class FailureReportingStore(
     }
 
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ObserveRead(inner.ReadManyAsync(keys, maxBytes), _multiReads);
+        ObserveRead(inner.ReadManyAsync(keys, maxBytes), KindOf(keys));
 
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
-        ObserveRead(inner.ReadSnapshotAsync(keys, maxBytes), _multiReads);
+        ObserveRead(inner.ReadSnapshotAsync(keys, maxBytes), KindOf(keys));
 
     public ValueTask<IReadOnlyList<EntryHeader?>> ReadHeadersAsync(IReadOnlyList<string> keys) =>
-        ObserveRead(inner.ReadHeadersAsync(keys), _headerReads);
+        ObserveRead(inner.ReadHeadersAsync(keys), KindOf(keys));
 
-    public ValueTask<bool> PurgeIdempotencyRecordsAsync() => ObserveWrite(inner.PurgeIdempotencyRecordsAsync());
+    public ValueTask<bool> PurgeIdempotencyRecordsAsync() =>
+        ObserveAsync(inner.PurgeIdempotencyRecordsAsync(), kind: null, onWriteFailed);
 
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) => ObserveRead(inner.ScanAsync(scan), _scans);
 
@@ -128,6 +128,8 @@ internal sealed class FailureReportingStore(
     /// <summary>Does nothing: the owner of the inner store disposes it.</summary>
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
+    private PendingOperations KindOf(IReadOnlyList<string> keys) => keys.Count == 1 ? _keyReads : _multiReads;
+
     private ValueTask<T> ObserveRead<T>(ValueTask<T> read, PendingOperations kind) =>
         read.IsCompletedSuccessfully ? read : ObserveAsync(read, kind, onReadFailed);
 
@@ -151,20 +153,21 @@ internal sealed class FailureReportingStore(
         return new ValueTask<T>(observed);
     }
 
+    // A cleanup has no kind, because it both reads and writes.
     private async ValueTask<T> ObserveAsync<T>(
         ValueTask<T> operation,
-        PendingOperations kind,
+        PendingOperations? kind,
         Action<StoreFailedException> onFailed,
         bool endsWithFsync = false
     )
     {
-        kind.Begin();
+        kind?.Begin();
         try
         {
             T result = await operation;
             if (endsWithFsync)
             {
-                disk.LastFsync = kind.Stall;
+                disk.LastFsync = disk.Writes.Stall;
             }
 
             return result;
@@ -176,14 +179,14 @@ internal sealed class FailureReportingStore(
         }
         finally
         {
-            kind.End();
+            kind?.End();
         }
     }
 
     private sealed class Snapshot(IKeyReader inner, DiskMonitor disk, Action<StoreFailedException> onFailed)
         : IKeyReader
     {
-        private readonly PendingOperations _reads = disk.AddReads();
+        private readonly PendingOperations _reads = disk.AddReads(ofManyRows: false);
 
         public KeyCounts KeyCounts => Observe(() => inner.KeyCounts);
 

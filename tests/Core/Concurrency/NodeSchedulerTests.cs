@@ -25,7 +25,7 @@ public sealed class NodeSchedulerTests
             Settings = new NodeSettings { Name = OneNode.Name },
             Services = new NodeServices(),
             Store = store,
-            Disk = new DiskMonitor(TimeProvider.System),
+            Disk = new DiskMonitor(timeouts: default, TimeProvider.System),
             Transport = new OneNode(),
             Scheduler = new NodeScheduler(),
             Time = TimeProvider.System,

@@ -1,5 +1,7 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
@@ -54,6 +56,8 @@ internal sealed class SickMasters
             [nameof(HungDisk)] = static run => run.HungDisk(),
             [nameof(HungReads)] = static run => run.HungReads(),
             [nameof(HungDiskInLargeBatch)] = static run => run.HungDiskInLargeBatch(),
+            [nameof(FreezeAfterLargeBatch)] = static run => run.FreezeAfterLargeBatch(),
+            [nameof(SlowScan)] = static run => run.SlowScan(),
             [nameof(AllDisksHang)] = static run => run.AllDisksHang(),
             [nameof(PrimaryDiskStaysHung)] = static run => run.PrimaryDiskStaysHung(),
             [nameof(HungPrimaryDropsSecondary)] = static run => run.HungPrimaryDropsSecondary(),
@@ -109,6 +113,7 @@ internal sealed class SickMasters
     {
         StartPrograms();
         _primary.Drive.HangsInReads = true;
+        _primary.Scheduler.Post(() => _primary.Node!.Api.Peer.ReadVersionsAsync([new KeyVersion("key", default)]));
         AwaitRemoval(_primary, 4 * Second);
         RequireWarning(_primary, "hangs in reads");
         CheckPrograms();
@@ -119,10 +124,28 @@ internal sealed class SickMasters
     private void HungDiskInLargeBatch()
     {
         _secondary.Drive.Slowness = TimeSpan.MaxValue;
-        string[] sets = [.. Enumerable.Range(0, 13).Select(static i => $"SETRANGE large-{i} 1000000 x")];
-        _primary.Scheduler.Post(() => ClientAt(_primary).SendAsync(["MULTI", .. sets, "EXEC"]));
+        SendLargeBatch();
         RequireSameView(3 * Second);
         AwaitRemoval(_secondary, 4 * Second);
+    }
+
+    // The allowance of the remaining master lasts longer than its work.
+    private void FreezeAfterLargeBatch()
+    {
+        SendLargeBatch();
+        Await("the large batch", 10 * Second, () => _secondary.Disk.State.Entries > 1);
+        _primary.Scheduler.Pause();
+        AwaitRemoval(_primary, 2.2 * Second);
+    }
+
+    private void SlowScan()
+    {
+        _primary.Drive.HangsInReads = true;
+        _primary.Scheduler.Post(() =>
+            _primary.Node!.Api.Primary.ListAsync(new ListQuery(Prefix: "", After: null, Limit: 1))
+        );
+        RequireSameView(8 * Second);
+        AwaitRemoval(_primary, 4 * Second);
     }
 
     private void AllDisksHang()
@@ -271,6 +294,13 @@ internal sealed class SickMasters
 
     private SimClient ClientAt(SimNode node) =>
         new(SimRedisClients.ServicesOn(node.Node!, node.Clock, _pump, SimRedisClients.UsualTimes));
+
+    // Its allowance is three seconds.
+    private void SendLargeBatch()
+    {
+        string[] sets = [.. Enumerable.Range(0, 13).Select(static i => $"SETRANGE large-{i} 1000000 x")];
+        _primary.Scheduler.Post(() => ClientAt(_primary).SendAsync(["MULTI", .. sets, "EXEC"]));
+    }
 
     private void StartPrograms()
     {

@@ -20,6 +20,9 @@ internal readonly struct FailureTimeouts(TimeSpan replyTimeout)
     /// <summary>The time for a ping that writes, and by which one disk may be behind the other: 1 s.</summary>
     public TimeSpan Disk => _unit;
 
+    /// <summary>A read of many rows hangs after 10 s. A read of one key gets <see cref="Disk"/>.</summary>
+    public TimeSpan Scan => 10 * _unit;
+
     /// <summary>The step in which a comparison counts time: 25 ms.</summary>
     public TimeSpan Step => _unit / 40;
 
@@ -32,8 +35,8 @@ internal readonly struct FailureTimeouts(TimeSpan replyTimeout)
     /// <summary>The time for which a primary is new: 5 s.</summary>
     public TimeSpan WarmUp => 5 * _unit;
 
-    /// <summary>The silence after which a master is lost that only the registry misses: 1.5 s.</summary>
-    public TimeSpan UnreportedSilence => 1.5 * _unit;
+    /// <summary>The limit of silence during an allowance, or if only the registry misses the master: 1.5 s.</summary>
+    public TimeSpan LongSilence => 1.5 * _unit;
 
     /// <summary>A comparison ends without a result if neither master writes for this long: 3 s.</summary>
     public TimeSpan Comparison => 3 * _unit;

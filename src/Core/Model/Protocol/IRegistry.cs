@@ -56,11 +56,11 @@ public interface IRegistry
     Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
 
     /// <summary>
-    /// Reports that a master of that epoch is late, or does not answer the node <paramref name="reporter"/>. The
-    /// registry then compares the masters, and replaces one that is lost.
+    /// Reports that a master of that epoch is late. The registry then compares the masters, and replaces one that is
+    /// lost. <paramref name="reporter"/> is the node that waits for it; null if a master reports its own disk.
     /// </summary>
     [Alias("Report"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<ReportReply> ReportAsync(long epoch, string reporter);
+    Task<ReportReply> ReportAsync(long epoch, string? reporter);
 
     /// <summary>
     /// Makes the named node the primary of a new timeline, which begins with that node's data. For operators. Refused

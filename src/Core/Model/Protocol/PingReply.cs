@@ -122,7 +122,7 @@ public sealed record PingReply(
 /// <summary>The state of a node's disk, in the reply to a ping.</summary>
 /// <param name="HasWritten">
 /// True if the ping has asked for a write, and an fsync has ended since it arrived. A node that knows no view has
-/// nothing to write, and also says true. False during an allowance, and while reads hang.
+/// nothing to write, and also says true. False behind a large batch, and while reads hang.
 /// </param>
 /// <param name="IsInAllowance">True while the store may be busy with a large batch.</param>
 /// <param name="LastFsync">The duration of the last write that ended with an fsync.</param>

@@ -176,8 +176,8 @@ internal sealed class StatusReporter(
     // a busy disk, and do not pile up at one that hangs.
     private async Task<bool> TryWriteAsync()
     {
-        // During an allowance, the ping would wait behind a large batch.
-        if (context.Allowance.IsActive || context.HasHangingReads)
+        bool wouldWaitBehindLargeBatch = context.Allowance.IsActive && context.Disk.Writes.Stall > TimeSpan.Zero;
+        if (wouldWaitBehindLargeBatch || context.Disk.HasHangingReads)
         {
             return false;
         }
@@ -255,12 +255,12 @@ internal sealed class StatusReporter(
             .. quarantined.Select(static store => store.Warning),
             .. roleManager.Scrubber.Warnings,
         ];
-        if (context.HasHangingReads)
+        if (context.Disk.HasHangingReads)
         {
             warnings.Add("the disk of this node hangs in reads; check the disk");
         }
 
-        if (context.Disk.Writes.Stall >= context.Settings.Timeouts.Disk && !context.Allowance.IsActive)
+        if (context.Disk.Writes.IsHanging && !context.Allowance.IsActive)
         {
             warnings.Add("the disk of this node hangs in writes; check the disk");
         }

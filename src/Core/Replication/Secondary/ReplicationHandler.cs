@@ -141,13 +141,14 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         return true;
     }
 
-    // The primary repeats a batch after each timeout. A repeat joins the append that is under way. Otherwise a disk that
-    // hangs would collect copies of the batch, and each would renew its allowance.
+    // The primary repeats a batch after each timeout. A repeat joins the append that is under way, for a limited time.
+    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its allowance.
     private Task<AppendResult> AppendAsync(long epoch, Batch batch)
     {
         if (_lastAppend is { Result.IsCompleted: false } last && last.Epoch == epoch && last.Last == batch.Last)
         {
-            return last.Result;
+            TimeSpan limit = 2 * (context.Settings.ReplyTimeout + context.Settings.AllowanceFor(batch));
+            return last.Result.WaitAsync(limit, context.Time);
         }
 
         context.Allowance.Begin(batch);
