@@ -34,6 +34,9 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     /// <summary>True while reads wait. Those of snapshots cannot, because the simulation has only one thread.</summary>
     public bool HangsInReads { get; set; }
 
+    /// <summary>True while only the listings of keys wait.</summary>
+    public bool HangsInListings { get; set; }
+
     /// <summary>The number of operations in the log.</summary>
     public int Length => _log.Count;
 

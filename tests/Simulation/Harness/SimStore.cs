@@ -153,7 +153,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         ReadFromDiskAsync(disk.Content.ReadHeadersAsync(keys));
 
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan) =>
-        ReadFromDiskAsync(disk.Content.ScanHeadersAsync(scan));
+        ReadFromDiskAsync(disk.Content.ScanHeadersAsync(scan), isListing: true);
 
     public ValueTask<KeyPage> ScanAsync(KeyScan scan) =>
         ReadFromDiskAsync(disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) }));
@@ -201,9 +201,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    private async ValueTask<T> ReadFromDiskAsync<T>(ValueTask<T> read)
+    private async ValueTask<T> ReadFromDiskAsync<T>(ValueTask<T> read, bool isListing = false)
     {
-        while (disk.HangsInReads)
+        while (disk.HangsInReads || (isListing && disk.HangsInListings))
         {
             await Task.Delay(WaitStep, time);
         }

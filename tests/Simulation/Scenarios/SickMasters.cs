@@ -140,7 +140,7 @@ internal sealed class SickMasters
 
     private void SlowScan()
     {
-        _primary.Drive.HangsInReads = true;
+        _primary.Drive.HangsInListings = true;
         _primary.Scheduler.Post(() =>
             _primary.Node!.Api.Primary.ListAsync(new ListQuery(Prefix: "", After: null, Limit: 1))
         );
