@@ -109,38 +109,13 @@ internal sealed partial class NetworkNamespace : IDisposable
     }
 
     /// <summary>Drops a random share of the incoming datagrams, by default all.</summary>
-    public void DropDatagrams(double share = 1) =>
-        Filter([
-            "-A",
-            "INPUT",
-            "-p",
-            "udp",
-            "-m",
-            "statistic",
-            "--mode",
-            "random",
-            "--probability",
-            share.ToString(CultureInfo.InvariantCulture),
-            "-j",
-            "DROP",
-        ]);
+    public void DropDatagrams(double share = 1) => DropShare(share, "-p", "udp");
 
     /// <summary>Drops a random share of the packets from other machines.</summary>
-    public void Lose(double share) =>
-        Filter(
-            "-A",
-            "INPUT",
-            "-i",
-            "eth0",
-            "-m",
-            "statistic",
-            "--mode",
-            "random",
-            "--probability",
-            share.ToString(CultureInfo.InvariantCulture),
-            "-j",
-            "DROP"
-        );
+    public void Lose(double share) => DropShare(share, "-i", "eth0");
+
+    /// <summary>Drops a random share of the packets from one other machine.</summary>
+    public void LoseFrom(NetworkNamespace other, double share) => DropShare(share, "-s", $"{other.Address}");
 
     /// <summary>Drops all packets from another machine.</summary>
     public void DropFrom(NetworkNamespace other) => Filter("-A", "INPUT", "-s", $"{other.Address}", "-j", "DROP");
@@ -246,6 +221,12 @@ internal sealed partial class NetworkNamespace : IDisposable
 
     private static Socket NewSocket() =>
         new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+
+    private void DropShare(double share, params string[] match)
+    {
+        string chance = share.ToString(CultureInfo.InvariantCulture);
+        Filter(["-A", "INPUT", .. match, "-m", "statistic", "--mode", "random", "--probability", chance, "-j", "DROP"]);
+    }
 
     private string Filter(params string[] arguments) => Run("ip", ["netns", "exec", _name, "iptables", .. arguments]);
 

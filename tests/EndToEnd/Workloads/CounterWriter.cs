@@ -34,6 +34,9 @@ internal sealed class CounterWriter : IAsyncDisposable
     /// <summary>The replies that were no number.</summary>
     public ConcurrentQueue<string> Errors { get; } = new();
 
+    /// <summary>The number of acknowledged increments.</summary>
+    public int Acknowledged => _acknowledged;
+
     public static CounterWriter OverHttp(HttpApi http, bool hasIdempotencyKeys = true) =>
         new(async key =>
         {
@@ -53,9 +56,9 @@ internal sealed class CounterWriter : IAsyncDisposable
     }
 
     /// <summary>Waits for some more writes. Returns the longest pause since the last call.</summary>
-    public async Task<TimeSpan> TakeLongestPauseAsync()
+    public async Task<TimeSpan> TakeLongestPauseAsync(int writes = WritesInARow)
     {
-        int goal = _acknowledged + WritesInARow;
+        int goal = _acknowledged + writes;
         await Eventually.TrueAsync(
             () => _acknowledged >= goal || _loop.IsCompleted,
             () => $"writes do not go on: {Errors.LastOrDefault()}"
