@@ -282,7 +282,11 @@ until_complete() {
 write_on() {
   local api=$1
   shift
-  coproc load { exec dotnet "$(program bench/Load Diststore.Load)" outages --api "$api" --urls "$(IFS=,; echo "$*")" 2>>"$work/load.log"; }
+  start_writers outages --api "$api" --urls "$(IFS=,; echo "$*")"
+}
+# start_writers ARGUMENT...: does the same with any command of the load generator that answers input lines.
+start_writers() {
+  coproc load { exec dotnet "$(program bench/Load Diststore.Load)" "$@" 2>>"$work/load.log"; }
   pids+=("$load_PID")
   pid_of[load]=$load_PID
 }

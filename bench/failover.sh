@@ -6,8 +6,14 @@
 # is stopped too. Then the third silo gets Masters:Eligible=false, and either master is killed. For comparison, the
 # leader of three etcd members is killed under the same load. Prints a table in Markdown.
 #
-#   bench/failover.sh [ROUNDS [KIND...]]        default: 10 rounds; a third as many with SIGSTOP and with the registry
-#                                               kinds: killed stopped both secondary small etcd; default: all
+# Three kinds measure the longest command of Redis clients at a gateway instead, with the registry on the third node:
+# the primary is stopped (frozen), also in a new cluster for each round (first), or its fsyncs hang (disk).
+#
+#   bench/failover.sh [ROUNDS [KIND...]]    default: 10 rounds; a third as many of stopped, both and secondary
+#                                           kinds: killed stopped both secondary small frozen first disk etcd
+#                                           default: all
+#
+# The programs are published, as in a release. DISTSTORE_PROGRAMS can name a folder that has them already.
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
@@ -15,10 +21,24 @@ rounds=${1:-10}
 kinds=" ${*:2} "
 fewer=$(((rounds + 2) / 3))
 disk=$(on_disk)
-wants() { [[ $kinds == '  ' || $kinds == *" $1 "* ]]; }
+
+# wants KIND...: succeeds if one of the kinds is to be measured.
+wants() {
+  local kind
+  for kind in "$@"; do
+    if [[ $kinds == '  ' || $kinds == *" $kind "* ]]; then return; fi
+  done
+  return 1
+}
 need curl dotnet
 if wants etcd; then need etcd:etcd-server; fi
-build src/Silo bench/Load
+build bench/Load
+publish src/Silo
+if wants frozen first disk; then
+  need gcc
+  gcc -shared -fPIC -O2 -o "$work/slow-disk.so" "$root/bench/slow-disk.c"
+  publish src/Gateway
+fi
 
 step_down() { curl -fsS -m 10 -o /dev/null -X POST "${nodes[$1 - 1]}/v1/cluster/step-down"; }
 
@@ -43,8 +63,10 @@ move_primary_to_registry() {
   fi
 }
 
-# had_registry: succeeds if the lost primary still had the registry.
-had_registry() { [[ $(grep -E 'The registry (runs on|leaves) this node' "$work/silo-$primary.log" | tail -1) == *'runs on'* ]]; }
+# has_registry NUMBER: succeeds if a node has the registry, or had it when it was lost.
+has_registry() {
+  [[ $(grep -E 'The registry (runs on|leaves) this node' "$work/silo-$1.log" | tail -1) == *'runs on'* ]]
+}
 
 # lose HOW: takes the primary away under load and waits for two other masters. Writes the writers' statistics to the
 # file "now", and restores the three nodes.
@@ -60,7 +82,7 @@ lose() {
   if [[ $how == stop ]]; then kill -STOP "${pid_of[silo-$primary]}"; else stop "silo-$primary"; fi
   until_complete "$other" 2
   since >"$work/now"
-  if [[ $how == both ]] && ! had_registry; then rm "$work/now"; fi
+  if [[ $how == both ]] && ! has_registry "$primary"; then rm "$work/now"; fi
   if [[ $how == stop ]]; then
     kill -CONT "${pid_of[silo-$primary]}"
     ready "silo-$primary" "${nodes[primary - 1]}/health/ready"
@@ -107,6 +129,56 @@ lose_beside_small() {
   until_complete 3 3
 }
 
+# start_anew: starts an empty cluster whose disks can hang, a gateway, and its Redis clients.
+start_anew() {
+  local number
+  for number in 1 2 3; do LD_PRELOAD=$work/slow-disk.so SLOW_SYNCS=$work/syncs-$number run_silo "$number"; done
+  for number in 1 2 3; do ready "silo-$number" "${nodes[number - 1]}/health/ready"; done
+  start_gateway --Diststore:Redis:Port="$free_port"
+  start_writers pauses --server "127.0.0.1:$free_port"
+}
+
+# until_settled: waits for two masters, and for the registry on the third node. Sets $primary, $secondary and $registry.
+until_settled() {
+  local deadline=$((SECONDS + 120))
+  until_complete 1 3
+  primary=$(cluster_of 1 | named primary)
+  secondary=$(cluster_of 1 | named secondary)
+  registry=$((6 - primary - secondary))
+  until has_registry "$registry"; do
+    ((SECONDS < deadline)) || { say "the registry does not move to node-$registry"; exit 1; }
+    sleep 0.1
+  done
+  sleep 3 # until all nodes know the registry's address
+}
+
+# sicken KIND: freezes the primary or its disk, until the other two nodes are the masters. Adds the longest commands
+# to the files KIND and KIND-publish.
+sicken() {
+  local kind=$1 increment publish
+  until_settled
+  since >/dev/null
+  if [[ $kind == disk ]]; then truncate -s 1M "$work/syncs-$primary"; else kill -STOP "${pid_of[silo-$primary]}"; fi
+  sleep 2 # questions about the cluster would take processor time from the failover
+  until_cluster "$registry" "\"primary\":\"node-$secondary\",\"secondary\":\"node-$registry\""
+  since >"$work/pauses"
+  read -r increment publish <"$work/pauses"
+  echo "$increment" >>"$work/$kind"
+  echo "$publish" >>"$work/$kind-publish"
+  say "$kind, round $(wc -l <"$work/$kind") of $rounds: INCR $increment ms, PUBLISH $publish ms"
+  if [[ $kind == disk ]]; then rm "$work/syncs-$primary"; else kill -CONT "${pid_of[silo-$primary]}"; fi
+}
+
+# sicken_new_cluster KIND ROUNDS: runs so many rounds in one new cluster.
+sicken_new_cluster() {
+  local round name
+  start_anew
+  for ((round = 0; round < $2; round++)); do sicken "$1"; done
+  end_writing
+  for name in gateway silo-{1,2,3}; do stop "$name"; done
+  rm -r "$work/data" "$work"/silo-?.log
+}
+
 # leader: prints the number of the etcd member that reports to be the leader.
 leader() {
   local number status
@@ -146,11 +218,17 @@ rounds_of() {
   done
 }
 
-start_silos
-say "warming up"
-write_on v1 "${nodes[@]}"
-sleep 10
-end_writing
+if wants frozen; then sicken_new_cluster frozen "$rounds"; fi
+if wants first; then for _ in $(seq "$rounds"); do sicken_new_cluster first 1; done; fi
+if wants disk; then sicken_new_cluster disk "$rounds"; fi
+
+if wants killed stopped both secondary small; then
+  start_silos
+  say "warming up"
+  write_on v1 "${nodes[@]}"
+  sleep 10
+  end_writing
+fi
 if wants killed; then rounds_of killed "$rounds" lose kill; fi
 if wants stopped; then rounds_of stopped "$fewer" lose stop; fi
 if wants both; then rounds_of both "$fewer" lose both; fi
@@ -163,7 +241,7 @@ if wants small; then
   rounds_of small-primary "$rounds" lose_beside_small primary
   rounds_of small-secondary "$rounds" lose_beside_small secondary
 fi
-for number in 1 2 3; do stop "silo-$number"; done
+if wants killed stopped both secondary small; then for number in 1 2 3; do stop "silo-$number"; done; fi
 
 if wants etcd; then
   start_etcd
@@ -183,6 +261,7 @@ row() {
 echo
 echo "\`bench/failover.sh $*\`: milliseconds from the last acknowledgement before to the first one after, over 64 writers of 100-byte values," \
   "three silos, data on $disk, $(nproc) cores shared with the writers$(! wants etcd || etcd --version | awk '/^etcd/ { print "; etcd " $3 ", three members, JSON gateway" }')."
+if wants frozen first disk; then echo "The rows with a gateway show the longest command of its nine Redis clients."; fi
 echo
 echo "| lost under writes | rounds | median ms | maximum ms | target | |"
 echo "| --- | --- | --- | --- | --- | --- |"
@@ -192,4 +271,10 @@ row "primary and registry on one silo, kill -9" both 2000
 row "secondary, SIGSTOP" secondary 2000
 row "primary beside a small third node, kill -9" small-primary 1000
 row "secondary beside a small third node, kill -9" small-secondary 1000
+row "primary, SIGSTOP: INCR at a gateway" frozen 1200 2000
+row "primary, SIGSTOP: PUBLISH at a gateway" frozen-publish 1200 2000
+row "primary of a new cluster, SIGSTOP: INCR at a gateway" first 1200 2000
+row "primary of a new cluster, SIGSTOP: PUBLISH at a gateway" first-publish 1200 2000
+row "primary's disk hangs: INCR at a gateway" disk 2500 2500
+row "primary's disk hangs: PUBLISH at a gateway" disk-publish 2500 2500
 row "etcd's leader, kill -9" etcd

@@ -11,6 +11,9 @@ const string Usage = """
     Diststore.Load outages --api v1|etcd --urls URL,URL,... [--connections N] [--bytes N]
         stores new keys until the end of standard input, and sends a failed write to the next node at once; for each input line, prints the
         longest time without an acknowledgement in milliseconds, the acknowledged writes and the failed attempts since the previous line
+    Diststore.Load pauses --server ADDRESS:PORT
+        sends INCR and PUBLISH until the end of standard input; for each input line, prints the longest time of each
+        since the previous line, in milliseconds
     Diststore.Load fill --urls URL,URL,... --from N --to N [--connections N] [--bytes N]
         stores the numbered entries of this range; its end is exclusive
     Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
@@ -53,6 +56,7 @@ try
         "real-input" => await RealInput.RunAsync(arguments),
         "posts" => await Posts.RunAsync(arguments),
         "outages" => await Outages.RunAsync(arguments),
+        "pauses" => await RedisPauses.RunAsync(arguments),
         "fill" => await Filling.FillAsync(arguments),
         "reads" => await Filling.ReadAsync(arguments),
         "redis" => RedisLoad.Run(arguments),
