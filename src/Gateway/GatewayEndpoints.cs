@@ -1,17 +1,14 @@
 using System.Net;
-using System.Net.Sockets;
+using Diststore.Core.Concurrency;
+using Diststore.Server.Connections.Cluster;
 
 namespace Diststore.Gateway;
 
 /// <summary>Resolves the host names of the setting <c>Cluster:Join</c>. Thread-safe.</summary>
 /// <param name="endpoints">The names or addresses.</param>
-/// <param name="lookUp">Resolves a name.</param>
+/// <param name="names">Resolves a name.</param>
 /// <param name="time">The clock.</param>
-internal sealed class GatewayEndpoints(
-    IReadOnlyList<GatewayEndpoint> endpoints,
-    Func<string, CancellationToken, Task<IPAddress[]>> lookUp,
-    TimeProvider time
-)
+internal sealed class GatewayEndpoints(IReadOnlyList<GatewayEndpoint> endpoints, NameCache names, TimeProvider time)
 {
     /// <summary>The limit of names in the list.</summary>
     public const int MaxNames = 100;
@@ -19,13 +16,9 @@ internal sealed class GatewayEndpoints(
     /// <summary>The limit of addresses per name. Further ones are ignored.</summary>
     public const int MaxAddresses = 16;
 
-    /// <summary>The timeout for resolving a name. After a timeout, the name keeps its previous addresses.</summary>
-    public static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(2);
-
-    // For endpoints[i], _addresses[i] has the addresses that were last resolved, and _problems[i] the error of the last
-    // look-up. The addresses of a name are replaced as a whole and never modified, so readers need no lock.
+    // For endpoints[i], _addresses[i] has the addresses that were last resolved. They are replaced as a whole and never
+    // modified, so readers need no lock.
     private readonly IPAddress[]?[] _addresses = new IPAddress[endpoints.Count][];
-    private readonly string?[] _problems = new string?[endpoints.Count];
 
     /// <summary>
     /// Parses a list such as <c>host,host:port</c>. Returns null if an item is invalid, or if there are more than
@@ -60,7 +53,7 @@ internal sealed class GatewayEndpoints(
 
     private string Describe(GatewayEndpoint endpoint, int index)
     {
-        if (_problems[index] is { } problem)
+        if (names.ProblemOf(endpoint.Host) is { } problem)
         {
             return $"{endpoint} ({problem})";
         }
@@ -77,26 +70,12 @@ internal sealed class GatewayEndpoints(
 
     private async Task LookUpAsync(string host, int index)
     {
-        if (IPAddress.TryParse(host, out IPAddress? literal))
+        // A name that has never resolved must not hold up the others. Description reports its problem.
+        Task<IPAddress[]> resolving = names.ResolveAsync(host);
+        await resolving.WaitAsync(NameCache.SlowLookUp, time).IgnoreFailure();
+        if (resolving.IsCompleted)
         {
-            _addresses[index] = [literal];
-            return;
-        }
-
-        try
-        {
-            using var timeout = new CancellationTokenSource(LookUpTimeout, time);
-            IPAddress[] found = await lookUp(host, timeout.Token).WaitAsync(timeout.Token);
-
-            // IPv4 first, because silos listen on IPv4 addresses.
-            var ordered = found.OrderBy(static address => address.AddressFamily == AddressFamily.InterNetwork ? 0 : 1);
-            _addresses[index] = [.. ordered.Take(MaxAddresses)];
-            _problems[index] = found.Length > 0 ? null : "has no address";
-        }
-        catch (Exception exception)
-            when (exception is SocketException or ArgumentException or OperationCanceledException)
-        {
-            _problems[index] = exception is OperationCanceledException ? "resolving it timed out" : exception.Message;
+            _addresses[index] = [.. (await resolving).Take(MaxAddresses)];
         }
     }
 }

@@ -16,7 +16,7 @@ internal sealed class OrleansTransport(
     ILoggerFactory loggers
 ) : IGatewayTransport<INodeGrain>
 {
-    private readonly GatewayEndpoints _join = new(settings.Gateways, Dns.GetHostAddressesAsync, time);
+    private readonly GatewayEndpoints _join = new(settings.Gateways, settings.Names, time);
 
     public string JoinDescription => _join.Description;
 

@@ -1,3 +1,7 @@
+using System.Net.Sockets;
+using System.Reflection;
+using Microsoft.AspNetCore.Connections;
+
 namespace Diststore.Grains;
 
 /// <summary>
@@ -24,4 +28,12 @@ public static class OrleansInternals
     /// The first words of the fatal error with which a silo stops after the cluster has declared it dead.
     /// </summary>
     public const string DeclaredDead = "I have been told I am dead";
+
+    /// <summary>Returns the socket of a connection that Orleans has opened or accepted.</summary>
+    public static Socket SocketOf(ConnectionContext connection)
+    {
+        FieldInfo? socket = connection.GetType().GetField("_socket", BindingFlags.Instance | BindingFlags.NonPublic);
+        return socket?.GetValue(connection) as Socket
+            ?? throw new MissingFieldException(connection.GetType().FullName, "_socket");
+    }
 }

@@ -1,10 +1,13 @@
 using System.Net;
 using System.Net.Sockets;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Tests.Common;
 
 namespace Diststore.Gateway.Tests;
 
 public sealed class GatewayEndpointsTests
 {
+    private readonly TestTime _time = new();
     private readonly Dictionary<string, string[]> _names = new() { ["both"] = ["::1", "127.0.0.1", "127.0.0.2"] };
 
     [Fact]
@@ -27,9 +30,11 @@ public sealed class GatewayEndpointsTests
 
         _names["late"] = ["127.0.0.9"];
         _names["both"] = ["127.0.0.7"];
+        _time.Advance(NameCache.RenewalPause);
         Assert.Equal(["127.0.0.7:1", "127.0.0.9:2"], await endpoints.ResolveAsync());
 
         _names.Remove("both");
+        _time.Advance(NameCache.RenewalPause);
         Assert.Equal(["127.0.0.7:1", "127.0.0.9:2"], await endpoints.ResolveAsync());
         Assert.Contains("both:1 (no such name)", endpoints.Description, StringComparison.Ordinal);
     }
@@ -47,11 +52,14 @@ public sealed class GatewayEndpointsTests
     private GatewayEndpoints Create(params string[] endpoints) =>
         new(
             [.. endpoints.Select(static text => GatewayEndpoint.TryParse(text)!)],
-            (name, _) =>
-                _names.TryGetValue(name, out string[]? addresses)
-                    ? Task.FromResult(addresses.Select(IPAddress.Parse).ToArray())
-                    : Task.FromException<IPAddress[]>(new NoSuchName()),
-            TimeProvider.System
+            new NameCache(
+                name =>
+                    _names.TryGetValue(name, out string[]? addresses)
+                        ? Task.FromResult(addresses.Select(IPAddress.Parse).ToArray())
+                        : Task.FromException<IPAddress[]>(new NoSuchName()),
+                _time
+            ),
+            _time
         );
 
     private sealed class NoSuchName() : SocketException((int)SocketError.HostNotFound)

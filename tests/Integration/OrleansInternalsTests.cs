@@ -1,11 +1,13 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Net.Sockets;
 using Diststore.Contracts;
 using Diststore.Grains;
 using Diststore.Silo.Hosting;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Orleans.Configuration;
 using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
@@ -48,6 +50,38 @@ public sealed class OrleansInternalsTests(ITestOutputHelper output)
             [true, false],
             callers.Select(static caller => caller.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix))
         );
+    }
+
+    [Fact]
+    public async Task The_socket_of_a_connection_between_silos_gets_its_options()
+    {
+        int port = Ports.Free(1, [IPAddress.Loopback])[0];
+        var accepted = new TaskCompletionSource<Socket>(TaskCreationOptions.RunContinuationsAsynchronously);
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(settings: null);
+        builder.UseOrleans(silo => silo.UseLocalhostClustering(port, 0));
+        builder.Services.Configure<SiloConnectionOptions>(NodeHostFactory.EndSilentConnections);
+        builder.Services.Configure<SiloConnectionOptions>(options =>
+            options.ConfigureSiloInboundConnection(pipeline =>
+                pipeline.Use(next =>
+                    connection =>
+                    {
+                        accepted.TrySetResult(OrleansInternals.SocketOf(connection));
+                        return next(connection);
+                    }
+                )
+            )
+        );
+        using IHost host = builder.Build();
+        await host.StartAsync();
+
+        using (var client = new TcpClient())
+        {
+            await client.ConnectAsync(IPAddress.Loopback, port);
+            Socket socket = await accepted.Task.WaitAsync(Eventually.Timeout);
+            Assert.Equal(1, socket.GetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval));
+        }
+
+        await host.StopAsync();
     }
 
     [Fact]

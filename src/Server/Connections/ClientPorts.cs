@@ -21,7 +21,15 @@ internal static class ClientPorts
         ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
         ClientScheduler scheduler = services.GetRequiredService<ClientScheduler>();
         RequestStats stats = services.GetRequiredService<RequestStats>();
-        listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
+        AcceptLimit accepts = services.GetRequiredService<AcceptLimit>();
+        listen.Use(next =>
+            connection =>
+            {
+                Task serving = limit.ServeAsync(connection, next, refusal); // counts before its first wait
+                accepts.OnCounted();
+                return serving;
+            }
+        );
         listen.Use(next => connection => stats.ServeAsync(connection, next));
         listen.Use(next => connection => scheduler.ServeAsync(connection, next));
     }

@@ -8,15 +8,16 @@ namespace Diststore.Server.Connections;
 /// <summary>
 /// Limits the number of open connections (<c>Limits:MaxConnections</c>). At the limit a new connection replaces the one
 /// that has been idle longest. If none is idle, it replaces the one whose client has stalled longest (see
-/// <see cref="ClientAccount"/>), or else is closed. If access tokens are required, connections without a valid token
-/// are replaced first, even if they are busy. Subscribers are never idle, so they may take only half of the
+/// <see cref="ClientAccount"/>), or else is closed. Connections that have sent no request or lack a required access
+/// token are replaced first, even if they are busy. Subscribers are never idle, so they may take only half of the
 /// connections. Thread-safe.
 /// </summary>
 internal sealed partial class ConnectionLimit(
     int maxConnections,
     MemoryBudget budget,
     TimeProvider time,
-    ILogger logger
+    ILogger logger,
+    Action? onReached = null
 ) : IDisposable
 {
     /// <summary>
@@ -162,6 +163,7 @@ internal sealed partial class ConnectionLimit(
         {
             while (_open.Count >= maxConnections)
             {
+                onReached?.Invoke();
                 TrackedConnection? candidate = _open.MinBy(static open => open.ClosingOrder);
                 if (candidate?.ClosingOrder is null)
                 {

@@ -9,6 +9,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     private const int Closed = int.MinValue;
 
     private bool _isAuthenticated;
+    private volatile bool _hasEndedRequest;
     private int _runningRequests; // their number; negative once it was set to Closed; interlocked
     private long _lastEndedAt = time.GetTimestamp();
 
@@ -41,16 +42,18 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     /// Sorts the connections that a new one may replace, lowest first; null if this one must stay open. A connection
     /// without a valid access token can be replaced even if it is busy.
     /// </summary>
-    public (bool IsAuthenticated, bool HasRequest, long Since)? ClosingOrder
+    public (bool IsAuthenticated, bool WasUsed, bool HasRequest, long Since)? ClosingOrder
     {
         get
         {
             if (!IsAuthenticated)
             {
-                return (false, false, LastEndedAt);
+                return (false, false, false, LastEndedAt);
             }
 
-            return IdleSince is { } since ? (true, HasRequest, since) : null;
+            // Without this, a burst of connections that send nothing would replace those of working clients.
+            bool wasUsed = HasRequest || _hasEndedRequest;
+            return IdleSince is { } since ? (true, wasUsed, HasRequest, since) : null;
         }
     }
 
@@ -62,6 +65,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     public void EndRequest()
     {
         Volatile.Write(ref _lastEndedAt, time.GetTimestamp());
+        _hasEndedRequest = true;
         Interlocked.Decrement(ref _runningRequests);
     }
 

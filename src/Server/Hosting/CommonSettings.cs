@@ -7,6 +7,7 @@ using Diststore.Server.Access;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Http;
+using Diststore.Server.Limits;
 using Diststore.Server.Redis;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Sections;
@@ -64,6 +65,15 @@ public abstract record CommonSettings
 
     /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
     public List<string> Warnings { get; } = [];
+
+    /// <summary>The addresses of the host names that this process uses.</summary>
+    public NameCache Names { get; } = new();
+
+    /// <summary>The clients' share of the file descriptors; null until the settings are loaded.</summary>
+    internal FileDescriptors? Descriptors { get; private set; }
+
+    /// <summary>The file descriptors that clients must leave, mostly for the libraries of .NET.</summary>
+    protected virtual int ReservedDescriptors => 512;
 
     /// <summary>The address of <c>Node:Address</c>.</summary>
     public IPAddress Address => IPAddress.Parse(Node.Address);
@@ -141,7 +151,7 @@ public abstract record CommonSettings
         {
             IReadOnlyList<string> ofCertificate = Certificate?.Warnings ?? [];
             IReadOnlyList<string> ofTokens = TokensFile is { HasReloadFailed: true } ? TokensFile.Warnings : [];
-            return [.. ofCertificate, .. ofTokens];
+            return [.. ofCertificate, .. ofTokens, .. Names.Warnings, .. Descriptors?.Warnings ?? []];
         }
     }
 
@@ -166,7 +176,8 @@ public abstract record CommonSettings
         http.TokensFile = TokensFile;
         http.AuditsWrites = Security.AuditWrites;
         http.MaxValueBytes = (int)Limits.MaxValueBytes.Bytes;
-        http.MaxConnections = Limits.MaxConnections;
+        http.MaxConnections = Descriptors?.MaxConnections ?? Limits.MaxConnections;
+        http.OnMaxConnections = () => Descriptors?.OnReached();
         http.MaxClientMemory = Limits.MaxClientMemory.Bytes;
         http.MaxWatchers = Limits.MaxWatchers;
         http.FailoverTimeout = Redis.FailoverTimeout.Value;
@@ -228,6 +239,12 @@ public abstract record CommonSettings
         }
 
         OpenFiles();
+        Descriptors = new FileDescriptors(
+            FileDescriptors.ProcessLimit,
+            ReservedDescriptors,
+            Limits.MaxConnections,
+            TimeProvider.System
+        );
         if (RedisPorts.Any() && !RedisAddress.Equals(Address))
         {
             Warnings.Add(

@@ -112,7 +112,8 @@ public abstract class DaemonCommand : Command
                 $"{name} on the command line can be read by every user of this machine. "
                 + "Put secrets into files or into the environment."
             );
-        string warning = string.Join(' ', exposed.Concat(settings.Warnings));
+        string[] ofDescriptors = settings.Descriptors?.Shortage is { } shortage ? [$"{shortage}."] : [];
+        string warning = string.Join(' ', exposed.Concat(settings.Warnings).Concat(ofDescriptors));
         return warning.Length > 0 ? warning : null;
     }
 

@@ -60,19 +60,25 @@ public static class DiststoreHttp
             sockets.MaxReadBufferSize = RequestBufferBytes;
             sockets.MaxWriteBufferSize = ClientPorts.ResponseBufferBytes;
             sockets.Backlog = AcceptQueueLength;
-            sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
+            sockets.CreateBoundListenSocket = TcpOptions.CreateClientListener;
 
             // Saves a switch of threads for each request and response. It is unsafe only for code that blocks, and the
             // code of this API never blocks.
             sockets.UnsafePreferInlineScheduling = true;
         });
+        services.AddSingleton<SocketTransportFactory>();
+        services.AddSingleton<AcceptLimit>();
+        services.AddSingleton<IConnectionListenerFactory>(static provider =>
+            provider.GetRequiredService<AcceptLimit>()
+        );
         services.TryAddSingleton(TimeProvider.System);
         services.AddSingleton(provider => new MemoryBudget(options.MaxClientMemory, Time(provider)));
         services.AddSingleton(provider => new ConnectionLimit(
             options.MaxConnections,
             provider.GetRequiredService<MemoryBudget>(),
             Time(provider),
-            provider.GetRequiredService<ILogger<ConnectionLimit>>()
+            provider.GetRequiredService<ILogger<ConnectionLimit>>(),
+            options.OnMaxConnections
         ));
         services.AddSingleton(static _ => new ClientScheduler());
         services.AddSingleton<RequestStats>();

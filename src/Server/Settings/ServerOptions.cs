@@ -48,6 +48,9 @@ public sealed class ServerOptions
     /// </summary>
     public int MaxConnections { get; set; } = 10_000;
 
+    /// <summary>Called for each new connection that finds <see cref="MaxConnections"/> reached.</summary>
+    public Action? OnMaxConnections { get; set; }
+
     /// <summary>
     /// The maximum memory for request bodies and responses, in bytes; default 256 MiB. Beyond this limit, requests
     /// return 503. The limit must be at least four times <see cref="MaxValueBytes"/>.

@@ -6,12 +6,14 @@ using Diststore.Core.Replication;
 using Diststore.Grains;
 using Diststore.Grains.Events;
 using Diststore.Grains.Hosting;
+using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Http;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using OpenTelemetry.Metrics;
 using Orleans.Configuration;
@@ -125,6 +127,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
             );
         }
 
+        silo.Configure<SiloConnectionOptions>(EndSilentConnections);
         if (settings.HasClusterKey)
         {
             PeerIdentity identity = ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
@@ -152,6 +155,21 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
             ServiceDescriptor.Singleton<ILocalSiloDetails>(static provider => provider.GetRequiredService<LocalSilo>())
         );
         silo.Services.AddHostedService<MembershipTableRepair>();
+    }
+
+    // Only the kernel can tell whether a connection works. Two silos can have two connections, and send the replies to
+    // the calls of one through the other. Gateways watch their own connections, see NodePool.
+    internal static void EndSilentConnections(SiloConnectionOptions connections)
+    {
+        connections.ConfigureSiloInboundConnection(static builder => builder.Use(SetOptions));
+        connections.ConfigureSiloOutboundConnection(static builder => builder.Use(SetOptions));
+
+        static ConnectionDelegate SetOptions(ConnectionDelegate next) =>
+            connection =>
+            {
+                TcpOptions.SetForCluster(OrleansInternals.SocketOf(connection));
+                return next(connection);
+            };
     }
 
     // Requires the handshake with the cluster key on all connections of the silo, to and from silos and gateways.

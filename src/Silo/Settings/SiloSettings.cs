@@ -74,6 +74,9 @@ internal sealed record SiloSettings : CommonSettings
             : "there is no Diststore:Security:ClusterKey, "
                 + $"so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
+    // The store opens up to 512 files. The rest is for connections to nodes, voters and gateways.
+    protected override int ReservedDescriptors => base.ReservedDescriptors + 768;
+
     // An item that is no number gives 0, which Validate refuses.
     private int[] EvictableDatabases =>
         [

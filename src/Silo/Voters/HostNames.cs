@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Settings;
 
 namespace Diststore.Silo.Voters;
@@ -11,22 +12,22 @@ internal static class HostNames
     private static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>Returns a clause for each host name that says what it resolves to. Leaves out IP addresses.</summary>
-    public static Task<string[]> DescribeAsync(IEnumerable<string> hostsWithPorts)
+    public static Task<string[]> DescribeAsync(NameCache cache, IEnumerable<string> hostsWithPorts)
     {
         IEnumerable<string> names = hostsWithPorts
             .Select(HostOf)
             .Where(static host => !IPAddress.TryParse(host, out _));
         return Task.WhenAll(names.Distinct().Select(DescribeNameAsync));
 
-        static async Task<string> DescribeNameAsync(string name)
+        async Task<string> DescribeNameAsync(string name)
         {
             try
             {
-                IPAddress[] found = await ResolveAsync(name).WaitAsync(LookUpTimeout);
+                IPAddress[] found = await ResolveAsync(cache, name).WaitAsync(LookUpTimeout);
                 IEnumerable<string> addresses = found
                     .Select(static address => $"{address}")
                     .Order(StringComparer.Ordinal);
-                return found.Length == 0
+                return found.Length == 0 || cache.ProblemOf(name) is not null
                     ? $"{name} does not resolve"
                     : $"{name} resolves to {string.Join(", ", addresses)}";
             }
@@ -42,7 +43,7 @@ internal static class HostNames
     /// Otherwise the nodes on all these machines would take themselves for the same voter.
     /// </summary>
     /// <exception cref="ConfigurationException">There is such a name.</exception>
-    public static async Task CheckAsync(IEnumerable<string> hostsWithPorts)
+    public static async Task CheckAsync(NameCache cache, IEnumerable<string> hostsWithPorts)
     {
         IPAddress[] ownAddresses =
         [
@@ -55,7 +56,7 @@ internal static class HostNames
 
         async Task CheckHostAsync(string host)
         {
-            IPAddress[] found = await ResolveAsync(host);
+            IPAddress[] found = await ResolveAsync(cache, host);
             if (found.Any(IsLocal) && !found.All(IsLocal))
             {
                 string addresses = string.Join(", ", found.AsEnumerable());
@@ -70,15 +71,9 @@ internal static class HostNames
 
     private static string HostOf(string hostWithPort) => hostWithPort[..hostWithPort.LastIndexOf(':')];
 
-    private static async Task<IPAddress[]> ResolveAsync(string host)
+    private static async Task<IPAddress[]> ResolveAsync(NameCache cache, string host)
     {
-        try
-        {
-            return await Dns.GetHostAddressesAsync(host, AddressFamily.InterNetwork);
-        }
-        catch (SocketException)
-        {
-            return []; // the name may resolve later
-        }
+        IPAddress[] found = await cache.ResolveAsync(host);
+        return Array.FindAll(found, static address => address.AddressFamily == AddressFamily.InterNetwork);
     }
 }

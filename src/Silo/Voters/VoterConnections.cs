@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using Diststore.Core.Paxos;
+using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
@@ -14,9 +15,10 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
 
-    // Connections are renewed after this time, because a host name may resolve to another machine by then.
-    private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(2);
+    // The period in which an open connection renews its host name.
+    private static readonly TimeSpan NameCheckPeriod = TimeSpan.FromSeconds(5);
 
+    private readonly NameCache _names;
     private readonly IPAddress _ownAddress;
     private readonly SocketConnectionContextFactory? _sockets; // null without a cluster key
     private readonly ConnectionDelegate? _guardedPipeline; // null without a cluster key
@@ -27,6 +29,7 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     private readonly ConcurrentDictionary<string, bool> _closedWithoutReply = [];
 
     /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a cluster key.</param>
+    /// <param name="names">Resolves the host names of voters.</param>
     /// <param name="ownAddress">The address at which the voter of this machine listens.</param>
     /// <param name="identity">
     /// The identity of this process in the handshake; <see langword="null"/> without a cluster key.
@@ -36,16 +39,17 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     /// </param>
     public VoterConnections(
         IServiceProvider services,
+        NameCache names,
         IPAddress ownAddress,
         PeerIdentity? identity,
         bool isPatient = false
     )
     {
+        _names = names;
         _ownAddress = ownAddress;
         var handler = new SocketsHttpHandler
         {
             ConnectTimeout = isPatient ? CallTimeout : ConnectTimeout,
-            PooledConnectionLifetime = ConnectionLifetime,
             UseProxy = false,
             ConnectCallback = identity is null ? ConnectPlainAsync : ConnectGuardedAsync,
         };
@@ -83,21 +87,53 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
     private async Task<Socket> OpenSocketAsync(DnsEndPoint target, CancellationToken cancellationToken)
     {
-        IPAddress[] found = await Dns.GetHostAddressesAsync(target.Host, cancellationToken);
+        IPAddress[] addresses = await ResolveAsync(target.Host).WaitAsync(cancellationToken);
+        if (addresses.Length == 0)
+        {
+            throw new SocketException((int)SocketError.HostNotFound, _names.ProblemOf(target.Host));
+        }
+
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            // Debian's /etc/hosts maps a machine's own name to the loopback address 127.0.1.1. The voter of this
-            // machine does not listen there, but on _ownAddress.
-            bool isOwnName = found.Any(IPAddress.IsLoopback) && !IPAddress.IsLoopback(_ownAddress);
-            IPAddress[] addresses = isOwnName ? [_ownAddress] : found;
             await socket.ConnectAsync(addresses, target.Port, cancellationToken);
+            TcpOptions.SetForCluster(socket);
+            if (!IPAddress.TryParse(target.Host, out _))
+            {
+                _ = CloseIfMovedAsync(socket, target.Host, ((IPEndPoint)socket.RemoteEndPoint!).Address);
+            }
+
             return socket;
         }
         catch (Exception)
         {
             socket.Dispose();
             throw;
+        }
+    }
+
+    private async Task<IPAddress[]> ResolveAsync(string host)
+    {
+        // Debian's /etc/hosts maps a machine's own name to the loopback address 127.0.1.1. The voter of this machine
+        // does not listen there, but on _ownAddress.
+        IPAddress[] found = await _names.ResolveAsync(host);
+        bool isOwnName = found.Any(IPAddress.IsLoopback) && !IPAddress.IsLoopback(_ownAddress);
+        return isOwnName ? [_ownAddress] : found;
+    }
+
+    // Runs until the socket is closed. If another node has taken a voter's former address, a connection to that address
+    // works, but never reaches the voter.
+    private async Task CloseIfMovedAsync(Socket socket, string host, IPAddress connected)
+    {
+        while (!socket.SafeHandle.IsClosed)
+        {
+            IPAddress[] addresses = await ResolveAsync(host);
+            if (!addresses.Any(address => address.MapToIPv6().Equals(connected.MapToIPv6())))
+            {
+                socket.Dispose();
+            }
+
+            await Task.Delay(NameCheckPeriod);
         }
     }
 
@@ -224,13 +260,15 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                 // it.
                 HttpRequestError error = exception.HttpRequestError;
                 bool isUnreachable = error is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
-                wasClosedWithoutReply = !isUnreachable;
+                bool wasSilent =
+                    exception.GetBaseException() is SocketException { SocketErrorCode: SocketError.TimedOut };
+                wasClosedWithoutReply = !isUnreachable && !wasSilent;
                 throw;
             }
-            catch (SocketException exception)
+            catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
             {
                 // If the connection is reset just after it was accepted, HttpClient throws the bare SocketException.
-                // Callers expect an HttpRequestException.
+                // CloseIfMovedAsync can cause the other exception. Callers expect an HttpRequestException.
                 throw new HttpRequestException(HttpRequestError.ConnectionError, exception.Message, exception);
             }
             catch (OperationCanceledException exception)

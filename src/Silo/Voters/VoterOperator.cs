@@ -37,7 +37,13 @@ public sealed class VoterOperator : IDisposable
 
         _options = options;
         _services = services.BuildServiceProvider();
-        _connections = new VoterConnections(_services, options.Endpoint.Address, identity, isPatient: true);
+        _connections = new VoterConnections(
+            _services,
+            settings.Names,
+            options.Endpoint.Address,
+            identity,
+            isPatient: true
+        );
     }
 
     /// <summary>The time in which new voters must answer. It allows for voters that are still starting.</summary>

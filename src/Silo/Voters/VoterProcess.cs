@@ -56,6 +56,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly string _address; // where this process listens for other voters
     private readonly ILogger<VoterProcess> _logger;
     private readonly string[] _joinAddresses;
+    private readonly NameCache _names;
     private Task _slotCheck = Task.CompletedTask;
     private volatile string? _notCountedReason = "the voter does not count yet";
 
@@ -68,6 +69,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     )
     {
         _folder = folder;
+        _names = settings.Names;
         _address = $"{options.Endpoint}";
         _joinAddresses = [.. options.JoinAddresses];
         _logger = loggers.CreateLogger<VoterProcess>();
@@ -84,7 +86,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 
         VoterServer.Listen(builder, options.Endpoint, options.ClusterKeys);
         _httpServer = builder.Build();
-        _otherVoters = new VoterConnections(_httpServer.Services, options.Endpoint.Address, identity);
+        _otherVoters = new VoterConnections(_httpServer.Services, _names, options.Endpoint.Address, identity);
         var voterContext = new VoterContext(
             _address,
             _joinAddresses,
@@ -125,7 +127,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         EventRecorder? events = null
     )
     {
-        await HostNames.CheckAsync(options.JoinAddresses);
+        await HostNames.CheckAsync(settings.Names, options.JoinAddresses);
         VoterFolder folder;
         try
         {
@@ -248,7 +250,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 
     private async Task<string> AddHostNamesAsync(string problem)
     {
-        string[] names = await HostNames.DescribeAsync(_joinAddresses);
+        string[] names = await HostNames.DescribeAsync(_names, _joinAddresses);
         return string.Join("; ", [problem, .. names]);
     }
 

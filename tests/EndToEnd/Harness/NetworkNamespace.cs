@@ -83,6 +83,28 @@ internal sealed partial class NetworkNamespace : IDisposable
     public void Name(IEnumerable<(string Name, IPAddress Address)> hosts) =>
         File.WriteAllLines(HostsFile, hosts.Select(static host => $"{host.Address} {host.Name}"));
 
+    /// <summary>
+    /// Makes programs that start later ask a name server on loopback, before they read the names of <see cref="Name"/>.
+    /// </summary>
+    public void AskNameServerFirst()
+    {
+        File.WriteAllText(Path.Combine(Settings, "nsswitch.conf"), "hosts: dns files\n");
+        File.WriteAllText(
+            Path.Combine(Settings, "resolv.conf"),
+            "nameserver 127.0.0.1\noptions timeout:5 attempts:1\n"
+        );
+    }
+
+    /// <summary>Makes each look-up take 5 s, until it is disposed. See <see cref="AskNameServerFirst"/>.</summary>
+    public async Task<IDisposable> StartSilentNameServerAsync()
+    {
+        Socket socket = await MakeSocketAsync(static () =>
+            new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp)
+        );
+        socket.Bind(new IPEndPoint(IPAddress.Loopback, 53));
+        return socket;
+    }
+
     /// <summary>Returns the prefix that runs a command on a machine with a host name of its own.</summary>
     public static IReadOnlyList<string> OnHost(string name) =>
         ["unshare", "--uts", "sh", "-c", $"echo {name} >/proc/sys/kernel/hostname && exec \"$@\"", "sh"];
@@ -119,6 +141,32 @@ internal sealed partial class NetworkNamespace : IDisposable
 
     /// <summary>Drops all packets from another machine.</summary>
     public void DropFrom(NetworkNamespace other) => Filter("-A", "INPUT", "-s", $"{other.Address}", "-j", "DROP");
+
+    /// <summary>Drops all packets of the open connections to some ports. New connections work.</summary>
+    /// <param name="ports">The ports of the servers.</param>
+    /// <param name="resets">True to answer each packet with a reset.</param>
+    public void ForgetConnections(int[] ports, bool resets = false)
+    {
+        string action = resets ? "! --tcp-flags RST RST -j REJECT --reject-with tcp-reset" : "-j DROP";
+        string sockets = Run("ip", "netns", "exec", _name, "ss", "-Htn", "state", "established");
+        var rules = new List<string>();
+        foreach (string line in sockets.Split('\n', StringSplitOptions.RemoveEmptyEntries))
+        {
+            string[] columns = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+            int local = IPEndPoint.Parse(columns[2]).Port;
+            int remote = IPEndPoint.Parse(columns[3]).Port;
+            if (ports.Contains(local) || ports.Contains(remote))
+            {
+                rules.Add($"-A INPUT -p tcp --sport {remote} --dport {local} {action}");
+            }
+        }
+
+        Assert.NotEmpty(rules);
+        using var directory = new TempDirectory();
+        string file = Path.Combine(directory.Path, "rules");
+        File.WriteAllLines(file, ["*filter", .. rules, "COMMIT"]);
+        Run("ip", "netns", "exec", _name, "iptables-restore", "--noflush", file); // all rules at once
+    }
 
     /// <summary>Limits the outgoing traffic, in megabits per second.</summary>
     public void Slow(int megabits) =>

@@ -58,7 +58,6 @@ internal sealed class ProcessCluster : IAsyncDisposable
     private readonly string[] _gatewaySettings;
     private readonly string[] _nodeSettings;
     private readonly int _http;
-    private readonly int _voterPort;
     private readonly List<SiloProcess> _others = [];
     private readonly SiloProcess[] _nodes;
 
@@ -79,10 +78,11 @@ internal sealed class ProcessCluster : IAsyncDisposable
         GatewayPort = ports[4];
         SiloPort = ports[1];
         SiloGatewayPort = ports[2];
-        _voterPort = ports[5];
+        VoterPort = ports[5];
         string Join(IEnumerable<IPAddress> nodes, int port) =>
             $"Cluster:Join={string.Join(',', nodes.Select(address => $"{address}:{port}"))}";
-        _gatewaySettings = [Join(addresses, ports[2]), $"Cluster:Id={Id}"];
+        string? gatewayKey = shape.Key is null ? null : ClusterKey.GatewayKey([Key], "gateway");
+        _gatewaySettings = [Join(addresses, ports[2]), $"Cluster:Id={Id}", .. KeySetting(gatewayKey)];
         int http = ports[0];
         string[] settings =
         [
@@ -122,6 +122,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
 
     /// <summary>The port on which each silo accepts gateways.</summary>
     public int SiloGatewayPort { get; }
+
+    /// <summary>The port of each node's voter.</summary>
+    public int VoterPort { get; }
 
     /// <summary>The only voter, if it is separate.</summary>
     public SeparateVoter Voter => _voter ?? throw new InvalidOperationException("nodes of this cluster are the voters");
@@ -172,7 +175,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
 
     /// <summary>Returns the address of a node as a voter.</summary>
     public string VoterOf(SiloProcess node) =>
-        string.Create(CultureInfo.InvariantCulture, $"{node.Address}:{_voterPort}");
+        string.Create(CultureInfo.InvariantCulture, $"{node.Address}:{VoterPort}");
 
     /// <summary>Returns the data directory of a node.</summary>
     public string DataOf(SiloProcess node) => Path.Combine(_directory.Path, "data", node.Name);
@@ -222,7 +225,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
             IPAddress.Loopback,
             GatewayPort,
             _directory.Path,
-            [.. _gatewaySettings, $"Security:ClusterKey={ClusterKey.GatewayKey([Key], "gateway")}", .. settings],
+            [.. _gatewaySettings, .. settings],
             machine
         );
 

@@ -30,6 +30,20 @@ public sealed class ConnectionLimitTests
     }
 
     [Fact]
+    public async Task A_connection_without_any_request_is_replaced_before_an_older_idle_one()
+    {
+        var budget = new MemoryBudget(1 << 20, _time);
+        await using var connection = new Connection();
+        var account = new ClientAccount(budget, static _ => { });
+        var used = new TrackedConnection(connection, account, _time) { IsAuthenticated = true };
+        Assert.True(used.TryBeginRequest());
+        used.EndRequest();
+        _time.AdvanceSeconds(1);
+        var unused = new TrackedConnection(connection, account, _time) { IsAuthenticated = true };
+        Assert.Same(unused, new[] { used, unused }.MinBy(static tracked => tracked.ClosingOrder));
+    }
+
+    [Fact]
     public async Task A_connection_whose_client_reads_nothing_can_be_replaced()
     {
         using var limit = NewLimit(1);

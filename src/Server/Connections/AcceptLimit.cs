@@ -1,0 +1,42 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Net;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+
+namespace Diststore.Server.Connections;
+
+/// <summary>
+/// Limits the connections that Kestrel has accepted, but <see cref="ConnectionLimit"/> has not yet counted. Otherwise a
+/// burst of connections would take all file descriptors for a moment, and the store could not open a file. Thread-safe.
+/// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "A semaphore without a wait handle needs no disposal.")]
+internal sealed class AcceptLimit(SocketTransportFactory sockets) : IConnectionListenerFactory
+{
+    public const int MaxUncounted = 32;
+
+    private readonly SemaphoreSlim _uncounted = new(MaxUncounted);
+
+    public async ValueTask<IConnectionListener> BindAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken = default
+    ) => new Listener(await sockets.BindAsync(endpoint, cancellationToken), _uncounted);
+
+    /// <summary>Must be called once for each accepted connection.</summary>
+    public void OnCounted() => _uncounted.Release();
+
+    private sealed class Listener(IConnectionListener inner, SemaphoreSlim uncounted) : IConnectionListener
+    {
+        public EndPoint EndPoint => inner.EndPoint;
+
+        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
+        {
+            await uncounted.WaitAsync(cancellationToken);
+            return await inner.AcceptAsync(cancellationToken);
+        }
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) =>
+            inner.UnbindAsync(cancellationToken);
+
+        public ValueTask DisposeAsync() => inner.DisposeAsync();
+    }
+}
