@@ -59,6 +59,26 @@ tests:
               summary: 1 voters do not answer
               description: "Without a majority of the voters, no node can replace a master that fails. Runbook: docs/runbooks/alerts.md#diststorevotermissing"
 
+  - name: a master that limps for five minutes
+    interval: 1m
+    input_series:
+      - series: diststore_limping_delay_seconds{cluster="main", node="a"}
+        values: 0.4x5 stale
+      - series: diststore_limping_other_delay_seconds{cluster="main", node="a"}
+        values: 0.003x5 stale
+    alert_rule_test:
+      - alertname: DiststoreMasterLimps
+        eval_time: 1m
+      - alertname: DiststoreMasterLimps
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {cluster: main, node: a, severity: warning}
+            exp_annotations:
+              summary: "a limps: a ping and an fsync take 400ms, against 3ms on the other master"
+              description: "All writes wait for it. If another node can replace it, run 'diststore step-down a', and twice if it is the primary. Runbook: docs/runbooks/alerts.md#diststoremasterlimps"
+      - alertname: DiststoreMasterLimps
+        eval_time: 7m
+
   - name: a store that is not intact and does not sync again
     interval: 1m
     input_series:

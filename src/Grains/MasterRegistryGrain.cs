@@ -32,6 +32,7 @@ internal sealed partial class MasterRegistryGrain(
     private const string TypeName = "masterregistry";
 
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
+    private IGrainTimer _timer = null!; // likewise
 
     private readonly RetryLog _tickLogFilter = new();
 
@@ -49,7 +50,7 @@ internal sealed partial class MasterRegistryGrain(
 
         // A tick is the registry's periodic check of the masters. The period begins when a tick ends, so ticks never
         // overlap. With Interleave, calls to this grain can run while a tick awaits something.
-        this.RegisterGrainTimer(
+        _timer = this.RegisterGrainTimer(
             static (self, _) => self.TickAsync(),
             this,
             new GrainTimerCreationOptions(MasterRegistry.TickPeriod, MasterRegistry.TickPeriod)
@@ -114,6 +115,8 @@ internal sealed partial class MasterRegistryGrain(
 
     private async Task TickAsync()
     {
+        // The new pause begins when this tick ends.
+        _timer.Change(_registry.NextTickPause(), MasterRegistry.TickPeriod);
         try
         {
             await _registry.TickAsync();

@@ -102,6 +102,9 @@ internal static class MutationSearch
             "CommandsRepeatTwice" or "QuerySkipsLease" => () => new SimCluster(seed).RunCommands(faults),
             "CommandsDoNotWait" or "MessagesNotReplicated" or "LostScriptFails" => () =>
                 FailoverScenarios.RunSingleFault(seed),
+            "LimpIgnoresFsync" or "SteppedDownReturns" => () => new LimpScenario(seed).RunSlowDisk(),
+            "PingsNotJittered" => () => new LimpScenario(seed).RunStarvedProcess(periodMilliseconds: 270),
+            "LimpNotCompared" => () => new LimpScenario(seed).RunEquallySlowDisks(),
             "GapIgnored" => () => FailoverScenarios.RunTwoFailoversDuringPause(seed),
             "PollRepeatsMessages" or "LateWriteOvertakes" => () => FailoverScenarios.RunRandomFaults(seed),
             "VotersSaveForReads" or "VotersHedgeChanges" => () => new SickVoters(seed).RunOneSlowChange(),

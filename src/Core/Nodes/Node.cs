@@ -235,6 +235,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>The reasons to doubt that the store is intact. Thread-safe.</summary>
     internal IEnumerable<string> StoreWarnings => _roleManager.Scrubber.Warnings;
 
+    /// <inheritdoc cref="ClusterObserver.OwnLimp"/>
+    internal LimpingMaster? OwnLimp => _observer.OwnLimp;
+
     /// <summary>
     /// The progress of a learner's sync; <see langword="null"/> in any other role, or if the primary does not answer.
     /// Thread-safe.

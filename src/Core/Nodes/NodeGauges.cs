@@ -20,6 +20,7 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
     {
         ObserveLogAndIntegrity();
         ObserveCluster();
+        ObserveLimp();
         ObserveSizes();
     }
 
@@ -112,6 +113,22 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
             "{voter}",
             "Voters that do not answer this node. Not reported if this node is not a voter.",
             () => CountSilentVoters(context.Services.Voters())
+        );
+    }
+
+    private void ObserveLimp()
+    {
+        meter.CreateObservableGauge<double>(
+            "diststore.limping.delay",
+            () => node.OwnLimp is { } limp ? [new(limp.Delay.TotalSeconds, _nodeNameTag)] : [],
+            "s",
+            "The median time of a ping and an fsync on this node. Only a master that limps reports it."
+        );
+        meter.CreateObservableGauge<double>(
+            "diststore.limping.other_delay",
+            () => node.OwnLimp is { } limp ? [new(limp.OtherDelay.TotalSeconds, _nodeNameTag)] : [],
+            "s",
+            "The median time of a ping and an fsync on the other master. Only a master that limps reports it."
         );
     }
 

@@ -17,8 +17,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     /// <summary>True if the node is stopping. Thread-safe.</summary>
     public bool IsStopping => _isStopping;
 
-    /// <summary>True if the node has given up its role as the secondary or learner at an operator's request.</summary>
-    public bool HasSteppedDown { get; private set; }
+    /// <inheritdoc cref="PingReply.StepDownEpoch"/>
+    public long StepDownEpoch { get; private set; }
 
     private string Name => context.Name;
 
@@ -92,7 +92,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
                 await roleManager.Primary!.Handover.RunAsync();
                 break;
             case NodeRole.Secondary or NodeRole.Learner:
-                HasSteppedDown = true;
+                StepDownEpoch = view!.Epoch;
                 await AskRegistryToRemoveSelfAsync(roleManager.Views.Active!);
                 break;
             default:

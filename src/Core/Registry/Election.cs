@@ -88,13 +88,21 @@ internal static class Election
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .First();
 
-    /// <summary>Sorts the candidates for the learner. The node with the most keys comes first.</summary>
-    public static PingReply[] RankLearners(IEnumerable<PingReply> nodes) =>
+    /// <summary>
+    /// Sorts the candidates for the learner. The node with the most keys comes first. A node that has stepped down may
+    /// limp, so it is a candidate only if all others have stepped down after it.
+    /// </summary>
+    public static PingReply[] RankLearners(IEnumerable<PingReply> nodes)
+    {
+        PingReply[] ranked =
         [
             .. nodes
-                .OrderByDescending(static node => node.Keys)
+                .OrderBy(static node => node.StepDownEpoch)
+                .ThenByDescending(static node => node.Keys)
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
+        return [.. ranked.TakeWhile(node => node.StepDownEpoch == ranked[0].StepDownEpoch)];
+    }
 
     /// <summary>Tells operators why the first of these candidates has won.</summary>
     /// <param name="ranked">At least one candidate, sorted by their keys.</param>

@@ -328,7 +328,7 @@ internal static class FailoverPolicy
         {
             bool isMaster = node.Id.StoreId == view.Primary.StoreId || node.Id.StoreId == learner.StoreId;
             bool isAvailable =
-                detector.CanBecomeLearner(node) && !node.HasSteppedDown && node.HasContacted(view.Primary);
+                detector.CanBecomeLearner(node) && node.StepDownEpoch == 0 && node.HasContacted(view.Primary);
             bool needsOnlyChanges =
                 node.Timeline == view.Timeline
                 && node.SyncPosition != LogPosition.Zero

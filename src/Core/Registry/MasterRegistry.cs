@@ -22,12 +22,16 @@ public sealed class MasterRegistry : IRegistry
     // a failed disk is noticed even without writes. A busy master notices and reports a failed disk by itself.
     private static readonly TimeSpan DiskCheckPeriod = TimeSpan.FromSeconds(10);
 
+    // The pause between two ticks differs from TickPeriod by up to this time.
+    private static readonly TimeSpan TickJitter = TimeSpan.FromMilliseconds(150);
+
     private readonly CheckedViewStorage _storage;
     private readonly ITransport _transport;
     private readonly TimeProvider _time;
     private readonly Random _random;
     private readonly MasterRegistryLog _log;
     private readonly RegistrySettings _settings;
+    private readonly LimpDetector _limps;
     private readonly SingleFlight<StoredView> _reads;
     private readonly SingleFlight<MasterView?> _rounds;
     private readonly SingleFlight<MasterView, bool> _checks = new();
@@ -73,12 +77,13 @@ public sealed class MasterRegistry : IRegistry
         _storage = new CheckedViewStorage(storage, () => _detector.Committed, time, _log);
         _settings = settings ?? new RegistrySettings();
         _timeouts = new FailureTimeouts(_settings.ReplyTimeout);
+        _limps = new LimpDetector(_log, _settings);
         _startedAt = time.GetTimestamp();
         _reads = new SingleFlight<StoredView>(storage.ReadAsync);
         _rounds = new SingleFlight<MasterView?>(RunRoundAsync);
     }
 
-    /// <summary>The time between two calls of <see cref="TickAsync"/>.</summary>
+    /// <summary>The mean time between two calls of <see cref="TickAsync"/>.</summary>
     public static TimeSpan TickPeriod { get; } = TimeSpan.FromMilliseconds(500);
 
     private TimeSpan Now => _time.GetElapsedTime(_startedAt);
@@ -101,6 +106,12 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
+    /// <summary>
+    /// Returns the time to wait before the next <see cref="TickAsync"/>. It varies at random, because otherwise the
+    /// pings could keep missing the periodic pauses of a master that limps.
+    /// </summary>
+    public TimeSpan NextTickPause() => TickPeriod - TickJitter + (2 * TickJitter * _random.NextDouble());
+
     /// <summary>Returns the name of the node on which the registry should run, judging by the latest round.</summary>
     /// <param name="current">The name of the node on which the registry runs now.</param>
     /// <param name="view">The newest view that this node knows, if any.</param>
@@ -114,7 +125,7 @@ public sealed class MasterRegistry : IRegistry
     public async Task<StorageReport> CheckStorageAsync()
     {
         StorageReport report = await _storage.CheckAsync();
-        return report with { AwaitedMaster = _awaitedMaster?.Name, OlderStore = _olderStore };
+        return report with { AwaitedMaster = _awaitedMaster?.Name, OlderStore = _olderStore, Limping = _limps.Limping };
     }
 
     /// <inheritdoc/>
@@ -341,6 +352,7 @@ public sealed class MasterRegistry : IRegistry
 
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
         _detector = _detector.After(stored, replies, members, Now, _time.GetUtcNow());
+        _limps.OnRound(stored.View, replies, Now);
         MasterView? remembered = ViewRecovery.HighestRemembered(replies.Values, stored.View);
         bool isViewLost = identityConflict is null && remembered?.Epoch > (stored.View?.Epoch ?? 0);
         if (!isViewLost)
@@ -617,7 +629,13 @@ public sealed class MasterRegistry : IRegistry
         try
         {
             TimeSpan timeout = write ? _timeouts.Disk : _timeouts.Ping;
+            TimeSpan sentAt = Now;
             PingReply reply = await _transport.Node(name).Peer.PingAsync(write).WaitAsync(timeout, _time);
+            if (!write)
+            {
+                _limps.OnPlainPing(reply.Id, Now - sentAt);
+            }
+
             bool hasHangingDisk = write && reply.Disk is { HasWritten: false, IsInAllowance: false };
             return hasHangingDisk ? null : reply;
         }

@@ -55,6 +55,18 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
         }
     }
 
+    public void Limps(string master, string description)
+    {
+        LogLimps(master, description);
+        events.Limps(master, description);
+    }
+
+    public void LimpEnded(string master, string reason)
+    {
+        LogLimpEnded(master, reason);
+        events.LimpEnded(master, reason);
+    }
+
     /// <summary>Logs that the storage refused a view or did not answer.</summary>
     public void StorageFailed(string reason)
     {
@@ -95,4 +107,10 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
 
     [LoggerMessage(105, LogLevel.Information, "The storage accepts views again")]
     private partial void LogStorageRecovered();
+
+    [LoggerMessage(110, LogLevel.Warning, "The master {Master} limps: {Description}")]
+    private partial void LogLimps(string master, string description);
+
+    [LoggerMessage(111, LogLevel.Information, "{Master} no longer counts as limping: {Reason}")]
+    private partial void LogLimpEnded(string master, string reason);
 }

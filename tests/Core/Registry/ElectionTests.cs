@@ -19,6 +19,17 @@ public sealed class ElectionTests
         Assert.EndsWith(reason, Election.Explain(ranked), StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public void The_node_that_stepped_down_last_is_a_candidate_only_if_it_is_alone(long epochOfOther)
+    {
+        PingReply last = Node("a", 9) with { StepDownEpoch = 7 };
+        PingReply other = Node("b", 0) with { StepDownEpoch = epochOfOther };
+        Assert.Equal([other], Election.RankLearners([last, other]));
+        Assert.Equal([last], Election.RankLearners([last]));
+    }
+
     [Fact]
     public void The_first_write_counts_as_a_key()
     {

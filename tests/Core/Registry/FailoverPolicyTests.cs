@@ -354,7 +354,7 @@ public sealed class FailoverPolicyTests
             ["a returned master, but it has stepped down"] = new(
                 Learning,
                 [
-                    [Ping(A), Pulling(B, 1, fully: true), Holding(C) with { HasSteppedDown = true }],
+                    [Ping(A), Pulling(B, 1, fully: true), Holding(C) with { StepDownEpoch = 4 }],
                 ],
                 null
             ),

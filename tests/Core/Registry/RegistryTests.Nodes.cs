@@ -85,7 +85,7 @@ public sealed partial class RegistryTests
                     Timeline,
                     SyncsFrom,
                     Floor,
-                    HasSteppedDown: HasSteppedDown,
+                    StepDownEpoch: HasSteppedDown ? 4 : 0,
                     ClusterIdentity: Cluster,
                     QuarantinedStores: Quarantined,
                     Committed: Committed,

@@ -22,6 +22,9 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     private const string VoterMissing = "DiststoreVoterMissing";
     private const string EpochsDiffer = "DiststoreEpochsDiffer";
 
+    // Needs a slow machine; alerts.test.yaml has a case.
+    private const string MasterLimps = "DiststoreMasterLimps";
+
     // Needs a disk that changes data; alerts.test.yaml has a case.
     private const string StoreDiffers = "DiststoreStoreDiffers";
     private const string BackupTooOld = "DiststoreBackupTooOld";
@@ -163,7 +166,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         lan.Heal();
         await ExpectAsync("the secondary is back");
 
-        _fired.UnionWith([VoterMissing, StoreDiffers, .. RedisAlerts]);
+        _fired.UnionWith([VoterMissing, MasterLimps, StoreDiffers, .. RedisAlerts]);
         Assert.Equal(
             AlertName()
                 .Matches(await File.ReadAllTextAsync(RulesFile))

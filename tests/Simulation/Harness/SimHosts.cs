@@ -310,7 +310,7 @@ internal sealed class SimRegistry : SimHost
                 // The next tick tries again.
             }
 
-            await Task.Delay(MasterRegistry.TickPeriod, clock);
+            await Task.Delay(registry.NextTickPause(), clock);
         }
     }
 }

@@ -67,6 +67,19 @@ groups:
           summary: "{{ $value }} of 2 masters are in sync"
           description: "The next failure of a master stops all writes. Runbook: docs/runbooks/alerts.md#diststoremastersnotinsync"
 
+      - alert: DiststoreMasterLimps
+        # Only a master that limps reports these metrics.
+        expr: diststore_limping_delay_seconds > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.node }} limps: a ping and an fsync take {{ $value | humanizeDuration }}
+            {{- with printf "diststore_limping_other_delay_seconds{cluster=%q,node=%q}" $labels.cluster $labels.node | query }},
+            against {{ . | first | value | humanizeDuration }} on the other master{{ end }}
+          description: "All writes wait for it. If another node can replace it, run 'diststore step-down {{ $labels.node }}', and twice if it is the primary. Runbook: docs/runbooks/alerts.md#diststoremasterlimps"
+
       - alert: DiststoreRegistryUnreachable
         expr: count by (cluster) (diststore_registry_reachable == 0)
         for: 5m

@@ -19,6 +19,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     private const string SplitBrainKind = "split-brain";
     private const string DiskKind = "disk";
+    private const string LimpingKind = "limping";
     private const string LostWritesKind = "lost-writes";
     private const string NoMastersKind = "no-masters";
     private const string QuotaKind = "quota";
@@ -167,6 +168,12 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         Warning(RegistryKind, "The registry's storage fails, so no failover is possible", reason);
 
     internal void ViewStorageRecovered() => Good(RegistryKind, "The registry's storage works again");
+
+    internal void Limps(string master, string description) =>
+        record(new(LimpingKind, EventLevel.Warning, $"{master} limps", description) { Node = master });
+
+    internal void LimpEnded(string master, string reason) =>
+        record(new(LimpingKind, EventLevel.Info, $"{master} no longer counts as limping", reason) { Node = master });
 
     internal void TookOver(string formerPrimary, TimeSpan waited) =>
         Warning(

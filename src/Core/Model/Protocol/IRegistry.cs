@@ -93,12 +93,14 @@ public sealed record ReportReply([property: Id(0)] MasterView? View, [property: 
 /// The store whose node may not become the primary, because the store lacks acknowledged writes; <see langword="null"/>
 /// if there is none.
 /// </param>
+/// <param name="Limping">The master that is much slower than the other one, if any.</param>
 [GenerateSerializer, Immutable, Alias("diststore.storagereport")]
 public sealed record StorageReport(
     [property: Id(0)] MasterView? View,
     [property: Id(1)] bool IsWritable,
     [property: Id(2)] string? AwaitedMaster = null,
-    [property: Id(3)] OlderStore? OlderStore = null
+    [property: Id(3)] OlderStore? OlderStore = null,
+    [property: Id(4)] LimpingMaster? Limping = null
 );
 
 /// <summary>The content of the registry's storage.</summary>

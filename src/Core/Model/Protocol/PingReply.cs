@@ -41,7 +41,9 @@ public sealed record LearnerReport(
 /// <param name="CompactedThrough">The sequence up to which tombstones may be missing in its store.</param>
 /// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
 /// <param name="IsStarting">True if it has not joined the cluster yet.</param>
-/// <param name="HasSteppedDown">True if this incarnation gave up its role as a master at an operator's request.</param>
+/// <param name="StepDownEpoch">
+/// The epoch in which this incarnation last left the masters at an operator's request; zero if it never did.
+/// </param>
 /// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
 /// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
@@ -73,7 +75,7 @@ public sealed record PingReply(
     [property: Id(12)] LogPosition SyncPosition = default,
     [property: Id(13)] long CompactedThrough = 0,
     [property: Id(14)] PrimaryProblems? Problems = null,
-    [property: Id(17)] bool HasSteppedDown = false,
+    [property: Id(17)] long StepDownEpoch = 0,
     [property: Id(18)] bool IsStarting = false,
     [property: Id(19)] Guid ClusterIdentity = default,
     [property: Id(21)] bool RequiresToken = false,

@@ -39,6 +39,7 @@ internal sealed class ClusterObserver(
     private volatile Availability _availability = Availability.Joined;
     private volatile PingReply? _primaryReply;
     private volatile PingReply[] _lastReplies = [];
+    private volatile LimpingMaster? _limping; // as the registry reported it in the last round
     private long _primaryRepliedAt; // a timestamp; volatile
 
     // The missing masters at the last update, by store id.
@@ -77,6 +78,20 @@ internal sealed class ClusterObserver(
 
     /// <summary>The last reply of the primary, and of each other member that has ever replied. Thread-safe.</summary>
     public IReadOnlyList<PingReply> LastReplies => _lastReplies;
+
+    /// <summary>
+    /// The registry's finding that this node limps, for as long as the node is one of two masters in sync; otherwise
+    /// <see langword="null"/>. Thread-safe.
+    /// </summary>
+    public LimpingMaster? OwnLimp
+    {
+        get
+        {
+            LimpingMaster? limping = _limping;
+            bool isOneOfTwo = views.Newest is { OtherInSync: true } view && view.InSyncSet.Contains(context.Self);
+            return isOneOfTwo && limping?.Id == context.Self ? limping : null;
+        }
+    }
 
     /// <summary>True if this node reaches no other node, although it needs one. Thread-safe.</summary>
     public bool IsIsolated => _isolation.IsIsolated;
@@ -280,6 +295,7 @@ internal sealed class ClusterObserver(
     {
         long epochBeforeCall = _epochAtLastUpdate;
         StorageReport? report = await context.CallRegistryAsync(static registry => registry.CheckStorageAsync());
+        _limping = report?.Limping;
         _registryState = report switch
         {
             null => RegistryState.Silent,

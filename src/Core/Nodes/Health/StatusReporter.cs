@@ -145,7 +145,7 @@ internal sealed class StatusReporter(
             state.SyncPosition,
             state.CompactedThrough,
             roleManager.Primary?.Problems,
-            roleChanges.HasSteppedDown,
+            roleChanges.StepDownEpoch,
             IsStarting: !HasStarted,
             ClusterIdentity: state.ClusterIdentity,
             RequiresToken: context.Settings.RequiresToken,
@@ -271,6 +271,12 @@ internal sealed class StatusReporter(
                 "this node is a master despite Masters:Eligible=false, because it had the newest data; "
                     + $"run 'diststore step-down {Name}' until it has no role"
             );
+        }
+
+        if (observer.OwnLimp is { } limp)
+        {
+            string description = limp.Describe(roleManager.Views.Newest!, context.Settings.MinInSync);
+            warnings.Add($"this master limps, and slows down all writes: {description}");
         }
 
         // With evictable databases, a nearly full quota is the normal state.
