@@ -90,6 +90,9 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
                 return RoleResult.Refused(RefusalCode.NotAllowed, text);
             case NodeRole.Primary:
                 await roleManager.Primary!.Handover.RunAsync();
+
+                // Otherwise the next step-down could find a slow node still in its former role, and would do nothing.
+                await roleManager.Views.AdoptAndWaitAsync(roleManager.Views.Newest!);
                 break;
             case NodeRole.Secondary or NodeRole.Learner:
                 StepDownEpoch = view!.Epoch;

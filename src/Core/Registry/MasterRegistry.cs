@@ -221,7 +221,10 @@ public sealed class MasterRegistry : IRegistry
             return stored.View;
         }
 
-        Dictionary<string, PingReply> replies = await PingAsync([.. _transport.Members]);
+        // Only a restart grace needs the reply of the leaving master. If that master limps, its request could time out
+        // while the registry waits for its disk.
+        string[] names = [.. _transport.Members.Where(name => stops || name != master.Name)];
+        Dictionary<string, PingReply> replies = await PingAsync(names);
         replies = ClusterIdentity.ExcludeForeign(view.ClusterIdentity, replies);
         _detector = _detector.WithBackOff(master, Now);
 
