@@ -32,13 +32,14 @@ internal sealed class DiskMonitor(FailureTimeouts timeouts, TimeProvider time)
     public Task? PendingFsync => _fsync is { IsCompleted: false } pending ? pending : null;
 
     /// <summary>The duration of the last write that ended with an fsync.</summary>
-    public TimeSpan LastFsync
-    {
-        get => TimeSpan.FromTicks(Volatile.Read(ref _lastFsyncTicks));
-        set => Volatile.Write(ref _lastFsyncTicks, value.Ticks);
-    }
+    public TimeSpan LastFsync => TimeSpan.FromTicks(Volatile.Read(ref _lastFsyncTicks));
+
+    public long Timestamp => time.GetTimestamp();
 
     public void OnFsyncBegun(Task write) => _fsync = write;
+
+    /// <summary>Records the end of a write that began at that <see cref="Timestamp"/>.</summary>
+    public void OnFsyncEnded(long beganAt) => Volatile.Write(ref _lastFsyncTicks, time.GetElapsedTime(beganAt).Ticks);
 
     /// <summary>Adds a kind of reads. Those of many rows get more time, because they need it on a cold disk.</summary>
     public PendingOperations AddReads(bool ofManyRows)

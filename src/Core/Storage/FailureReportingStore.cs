@@ -161,13 +161,14 @@ internal sealed class FailureReportingStore(
         bool endsWithFsync = false
     )
     {
+        long beganAt = endsWithFsync ? disk.Timestamp : 0;
         kind?.Begin();
         try
         {
             T result = await operation;
             if (endsWithFsync)
             {
-                disk.LastFsync = disk.Writes.Stall;
+                disk.OnFsyncEnded(beganAt);
             }
 
             return result;
