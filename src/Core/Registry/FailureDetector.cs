@@ -67,9 +67,6 @@ internal sealed record FailureDetector
     // Completed rounds, counted up to MissedPingsLimit.
     private int Rounds { get; init; }
 
-    // The view's primary, and the time at which this activation first saw it in that role.
-    private (MasterId Id, TimeSpan Since)? Primary { get; init; }
-
     // Set while no member of the in-sync set of that epoch is alive.
     private (long Epoch, TimeSpan Since)? Outage { get; init; }
 
@@ -162,9 +159,8 @@ internal sealed record FailureDetector
             ? heartbeat.Reply.Id != master
             : !Members.Contains(master.Name);
 
-    /// <summary>Returns how long this activation has known a master as the primary.</summary>
-    public TimeSpan PrimaryAge(MasterId primary) =>
-        Primary is { } known && known.Id == primary ? Now - known.Since : TimeSpan.Zero;
+    /// <summary>Returns whether a node has said in its latest reply that it is a primary which is not new.</summary>
+    public bool IsWarmPrimary(string name) => Heartbeats.GetValueOrDefault(name)?.Reply.IsWarmPrimary == true;
 
     /// <summary>
     /// Returns whether that incarnation of a master counts as alive. A master that has missed a ping or two still does.
@@ -261,7 +257,6 @@ internal sealed record FailureDetector
     private FailureDetector WithTimersFor(MasterView view) =>
         this with
         {
-            Primary = (view.Primary, Now - PrimaryAge(view.Primary)),
             Outage = OutageUnder(view),
             RestartGrace = RestartGraceUnder(view),
             Maintenances = Maintenance.All(view.Maintenance).ToImmutableDictionary(static one => one.StoreId, TimerOf),

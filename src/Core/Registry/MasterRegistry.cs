@@ -272,7 +272,7 @@ public sealed class MasterRegistry : IRegistry
 
         if (_comparison?.View != view)
         {
-            bool isPrimaryNew = _detector.PrimaryAge(view.Primary) < _timeouts.WarmUp;
+            bool isPrimaryNew = !_detector.IsWarmPrimary(view.Primary.Name);
             _comparison = new MasterComparison(view, isPrimaryNew, _transport, _timeouts, _time, _log);
         }
 

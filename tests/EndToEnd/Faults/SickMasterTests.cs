@@ -26,6 +26,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         cluster.Disks.DelaySyncs(TimeSpan.Zero, cluster[NodeRole.Secondary], cluster[NodeRole.Cache]);
 
         await CheckTakeoverAsync(cluster);
+        await CheckWarningAsync(cluster, "the disk of this node hangs in writes");
     }
 
     [SkippableFact]
@@ -38,6 +39,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         cluster[NodeRole.Primary].Kill();
 
         await CheckTakeoverAsync(cluster);
+        await CheckWarningAsync(cluster, "this node is down");
     }
 
     [SkippableFact]
@@ -58,6 +60,7 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
 
         Assert.Equal(value, await client.AskAsync("GET cold:0"));
         await CheckTakeoverAsync(cluster);
+        await CheckWarningAsync(cluster, "the disk of this node hangs in reads");
     }
 
     [SkippableTheory]
@@ -94,6 +97,14 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         await cluster.WaitForViewAsync(view => view.Primary == cluster.Before.Secondary);
         await cluster.CheckClientsAsync();
     }
+
+    private Task CheckWarningAsync(SickCluster cluster, string warning) =>
+        Eventually.TrueAsync(async () =>
+        {
+            (_, string text) = await cluster.RunAsync("check");
+            output.WriteLine(text);
+            return text.Contains($"{cluster.Before.Primary}: {warning}", StringComparison.Ordinal);
+        });
 
     [GeneratedRegex(@"diststore step-down (node-\d+)")]
     private static partial Regex StepDown();

@@ -96,6 +96,10 @@ public sealed record PingReply(
     [Id(33)]
     public DiskReport Disk { get; init; } = new();
 
+    /// <summary>True if it has been the primary for long enough to have compiled the code of that role.</summary>
+    [Id(34)]
+    public bool IsWarmPrimary { get; init; }
+
     /// <summary>True if the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;
 

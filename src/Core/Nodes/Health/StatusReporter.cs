@@ -158,6 +158,7 @@ internal sealed class StatusReporter(
             RedisUrl: context.Settings.RedisUrl
         )
         {
+            IsWarmPrimary = roleManager.Primary?.Age >= context.Settings.Timeouts.WarmUp,
             Disk = new DiskReport(hasWritten, context.Allowance.IsActive, context.Disk.LastFsync),
             Details = new NodeDetails(
                 context.Settings.Url,

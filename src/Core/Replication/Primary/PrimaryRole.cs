@@ -30,6 +30,7 @@ internal sealed class PrimaryRole
     private readonly ExpirySweep _expiry;
     private readonly DeferredTaskRunner _tasks;
     private readonly WriteLoop _writes;
+    private readonly long _createdAt;
 
     /// <param name="context">The node's services.</param>
     /// <param name="roleManager">The node's role manager.</param>
@@ -38,6 +39,7 @@ internal sealed class PrimaryRole
     public PrimaryRole(NodeContext context, RoleManager roleManager, MasterView view, Action<Batch> onApplied)
     {
         _context = context;
+        _createdAt = context.Timestamp;
         _roleManager = roleManager;
         _onApplied = onApplied;
         ViewTracker views = roleManager.Views;
@@ -107,6 +109,9 @@ internal sealed class PrimaryRole
         Queries = new PrimaryQueries(context, State, Verifier, _expiry);
         Listings = new PrimaryListings(context, State, Verifier, _evaluator, eviction);
     }
+
+    /// <summary>The time since this node became the primary.</summary>
+    public TimeSpan Age => _context.TimeSince(_createdAt);
 
     public PrimaryState State { get; }
 
