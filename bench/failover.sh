@@ -149,7 +149,7 @@ until_settled() {
     ((SECONDS < deadline)) || { say "the registry does not move to node-$registry"; exit 1; }
     sleep 0.1
   done
-  sleep 3 # until all nodes know the registry's address
+  sleep 5 # in its first five seconds, a primary may be silent for 450 ms longer
 }
 
 # sicken KIND: freezes the primary or its disk, until the other two nodes are the masters. Adds the longest commands

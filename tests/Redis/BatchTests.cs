@@ -7,7 +7,6 @@ using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary.Evaluation;
 using Diststore.Core.Replication.Primary.Writes;
-using Diststore.Core.Storage;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
@@ -410,7 +409,7 @@ public sealed class BatchTests
             Time = _time,
             Log = NullLogger.Instance,
             Store = null!,
-            Disk = new DiskMonitor(timeouts: default, TimeProvider.System),
+            Disk = null!,
             Transport = null!,
             Scheduler = null!,
             Random = null!,
