@@ -30,6 +30,7 @@ internal static class MutationSearch
         ["RegistryPauseCounts"] = "PausedRegistry",
         ["RegistryTrustsOwnLinks"] = "BriefCutAtRegistry",
         ["SharedSilenceCounts"] = "SharedPause",
+        ["StallsForgotten"] = "RepeatedStalls",
     };
 
     /// <summary>

@@ -14,6 +14,7 @@ namespace Diststore.Core.Registry;
 internal sealed class MasterComparison(
     MasterView view,
     bool isPrimaryNew,
+    bool followsStall,
     ITransport transport,
     FailureTimeouts timeouts,
     TimeProvider time,
@@ -36,6 +37,9 @@ internal sealed class MasterComparison(
 
     /// <summary>True if both masters have written since the comparison began.</summary>
     public bool HaveBothWritten => _primary.HasWritten && _secondary.HasWritten;
+
+    /// <summary>True if a master has answered a plain ping late.</summary>
+    public bool HasSeenStall { get; private set; }
 
     /// <summary>Records that a node has reported a delay. Only the report of a master has an effect.</summary>
     public void OnReport(string? reporter)
@@ -107,6 +111,12 @@ internal sealed class MasterComparison(
             return timeouts.LongSilence;
         }
 
+        // A process that keeps stalling and recovering is short of CPU time, and not frozen. LimpDetector reports it.
+        if (followsStall)
+        {
+            return timeouts.LongSilence;
+        }
+
         // A large batch can cause a long garbage collection.
         if (_primary.IsInAllowance || _secondary.IsInAllowance)
         {
@@ -158,6 +168,7 @@ internal sealed class MasterComparison(
         try
         {
             PingReply reply = await transport.Node(master.Id.Name).Peer.PingAsync(write);
+            HasSeenStall |= !write && (_step - sentAt) * timeouts.Step >= timeouts.Late;
             OnReply(master, other, reply, sentAt);
         }
         catch (Exception e)

@@ -42,6 +42,7 @@ public sealed class MasterRegistry : IRegistry
     private MasterComparison? _comparison; // the one that is under way
     private LostMaster? _lost; // set from the end of a comparison until the end of the next round
     private TimeSpan _nextDiskCheck;
+    private TimeSpan? _stalledAt; // when a master last recovered from a stall
 
     private FailureDetector _detector = FailureDetector.None;
     private MasterId? _awaitedMaster; // must reply before a lost view is restored
@@ -273,7 +274,8 @@ public sealed class MasterRegistry : IRegistry
         if (_comparison?.View != view)
         {
             bool isPrimaryNew = !_detector.IsWarmPrimary(view.Primary.Name);
-            _comparison = new MasterComparison(view, isPrimaryNew, _transport, _timeouts, _time, _log);
+            bool followsStall = Now - _stalledAt < _timeouts.AfterStall;
+            _comparison = new MasterComparison(view, isPrimaryNew, followsStall, _transport, _timeouts, _time, _log);
         }
 
         MasterComparison comparison = _comparison;
@@ -298,6 +300,7 @@ public sealed class MasterRegistry : IRegistry
         {
             if (await comparison.RunAsync() is not { } lost)
             {
+                _stalledAt = comparison.HasSeenStall ? Now : _stalledAt;
                 return comparison.HaveBothWritten;
             }
 

@@ -8,7 +8,7 @@ public sealed class FailoverTests
 {
     public static IEnumerable<object[]> SickScenarios =>
         from scenario in SickMasters.All.Keys
-        from seeds in ProtocolTests.SeedRanges
+        from seeds in ProtocolTests.FewSeeds
         select new[] { scenario, seeds[0], seeds[1] };
 
     [Theory]

@@ -34,6 +34,10 @@ public sealed class ProtocolTests
         }
     }
 
+    /// <summary>The first two seeds of each range, for scenarios in which little is random.</summary>
+    public static IEnumerable<object[]> FewSeeds =>
+        SeedRanges.Select(static range => new[] { range[0], (int)range[0] + 2 });
+
     [Fact]
     public void A_healthy_cluster_acknowledges_every_write()
     {

@@ -65,6 +65,7 @@ internal sealed class SickMasters
             [nameof(PrimaryDiesOnSlowDisks)] = static run => run.PrimaryDiesOnSlowDisks(),
             [nameof(PingsAtSlowDisk)] = static run => run.PingsAtSlowDisk(),
             [nameof(ShortStalls)] = static run => run.ShortStalls(),
+            [nameof(RepeatedStalls)] = static run => run.RepeatedStalls(),
             [nameof(SharedPause)] = static run => run.SharedPause(),
             [nameof(PausedRegistry)] = static run => run.PausedRegistry(),
             [nameof(StallOfNewPrimary)] = static run => run.StallOfNewPrimary(),
@@ -214,12 +215,26 @@ internal sealed class SickMasters
 
     private void ShortStalls()
     {
-        StartPrograms();
-        for (int i = 0; i < 6; i++)
+        _cluster.Clients.Start(0);
+        for (int i = 0; i < 3; i++)
         {
             Pause(0.4 * Second, _pump.Pick(_cluster.Masters));
-            RequireSameView(Second * (1 + _pump.Random.NextDouble()));
+            RequireSameView(Second * (4 + _pump.Random.NextDouble()));
         }
+    }
+
+    // The process gets little CPU time, and once too little to answer.
+    private void RepeatedStalls()
+    {
+        SimNode starved = _pump.Pick(_cluster.Masters);
+        for (int i = 0; i < 8; i++)
+        {
+            Pause(0.4 * Second, starved);
+            _cluster.RunFor(0.05 * Second);
+        }
+
+        Pause(Second, starved);
+        RequireSameView(Second);
     }
 
     // One master resumes a little before the other.

@@ -35,8 +35,11 @@ internal readonly struct FailureTimeouts(TimeSpan replyTimeout)
     /// <summary>The time for which a primary is new: 5 s.</summary>
     public TimeSpan WarmUp => 5 * _unit;
 
-    /// <summary>The limit of silence during an allowance, or if only the registry misses the master: 1.5 s.</summary>
+    /// <summary>The limit of a silence that may have a harmless cause: 1.5 s.</summary>
     public TimeSpan LongSilence => 1.5 * _unit;
+
+    /// <summary>The time after a stall for which <see cref="LongSilence"/> applies: 3 s.</summary>
+    public TimeSpan AfterStall => 3 * _unit;
 
     /// <summary>A comparison ends without a result if neither master writes for this long: 3 s.</summary>
     public TimeSpan Comparison => 3 * _unit;
