@@ -432,8 +432,8 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // Pings the nodes that have just replied again, with a disk write. Returns observations with only the replies of the
-    // nodes that could write.
+    // Pings the nodes that have just replied again, with a disk write. Returns observations with only the replies of
+    // the nodes that could write.
     private async Task<FailureDetector> PingWithWriteAsync(LostMaster? lost)
     {
         Dictionary<string, PingReply> replies = await PingAsync([.. _detector.Replies.Keys], write: true, lost?.View);

@@ -81,8 +81,10 @@ internal static class RegistryHostSelector
         return replies
             .Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
             .Where(reply => masters.All(reply.HasContacted))
+            .OrderBy(static reply => reply.StepDownEpoch) // a node that has stepped down may limp
+            .ThenBy(static reply => reply.Id.Name, StringComparer.Ordinal)
             .Select(static reply => reply.Id.Name)
-            .Min(StringComparer.Ordinal);
+            .FirstOrDefault();
     }
 
     private static bool HasReplied(MasterId master, FailureDetector detector) =>

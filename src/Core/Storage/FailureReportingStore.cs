@@ -188,25 +188,27 @@ internal sealed class FailureReportingStore(
         : IKeyReader
     {
         private readonly PendingOperations _reads = disk.AddReads(ofManyRows: false);
+        private readonly PendingOperations _scans = disk.AddReads(ofManyRows: true);
 
-        public KeyCounts KeyCounts => Observe(() => inner.KeyCounts);
+        public KeyCounts KeyCounts => Observe(_reads, () => inner.KeyCounts);
 
-        public KeyState Read(string key, bool needsValue) => Observe(() => inner.Read(key, needsValue));
+        public KeyState Read(string key, bool needsValue) => Observe(_reads, () => inner.Read(key, needsValue));
 
-        public HeaderPage ScanHeaders(HeaderScan scan) => Observe(() => inner.ScanHeaders(scan));
+        public HeaderPage ScanHeaders(HeaderScan scan) => Observe(_scans, () => inner.ScanHeaders(scan));
 
         public List<string> ReadLongest(byte type, string prefix, int limit) =>
-            Observe(() => inner.ReadLongest(type, prefix, limit));
+            Observe(_scans, () => inner.ReadLongest(type, prefix, limit));
 
         public void Dispose()
         {
             disk.Remove(_reads);
+            disk.Remove(_scans);
             inner.Dispose();
         }
 
-        private T Observe<T>(Func<T> read)
+        private T Observe<T>(PendingOperations kind, Func<T> read)
         {
-            _reads.Begin();
+            kind.Begin();
             try
             {
                 return read();
@@ -218,7 +220,7 @@ internal sealed class FailureReportingStore(
             }
             finally
             {
-                _reads.End();
+                kind.End();
             }
         }
     }

@@ -8,8 +8,8 @@ namespace Diststore.Server.Connections;
 /// <summary>
 /// Limits the number of open connections (<c>Limits:MaxConnections</c>). At the limit a new connection replaces the one
 /// that has been idle longest. If none is idle, it replaces the one whose client has stalled longest (see
-/// <see cref="ClientAccount"/>), or else is closed. Connections that have sent no request or lack a required access
-/// token are replaced first, even if they are busy. Subscribers are never idle, so they may take only half of the
+/// <see cref="ClientAccount"/>), or else is closed. If access tokens are required, connections without a valid token
+/// are replaced first, even if they are busy. Subscribers are never idle, so they may take only half of the
 /// connections. Thread-safe.
 /// </summary>
 internal sealed partial class ConnectionLimit(
@@ -204,8 +204,8 @@ internal sealed partial class ConnectionLimit(
     [LoggerMessage(
         1040,
         LogLevel.Warning,
-        "Refused the client {Client}: all {Max} connections are busy. Raise Limits:MaxConnections, or add a gateway. "
-            + "Other refusals are not logged for a minute."
+        "Refused the client {Client}: all {Max} connections are busy. Raise Limits:MaxConnections and the limit of "
+            + "open files, or add a gateway. Other refusals are not logged for a minute."
     )]
     private partial void LogConnectionRefused(EndPoint? client, int max);
 
@@ -213,7 +213,7 @@ internal sealed partial class ConnectionLimit(
         1041,
         LogLevel.Warning,
         "Refused a subscriber: {Max} clients already subscribe, track keys or watch, half of Limits:MaxConnections. "
-            + "Raise that, or add a gateway. Other refusals are not logged for a minute."
+            + "Raise that and the limit of open files, or add a gateway. Other refusals are not logged for a minute."
     )]
     private partial void LogSubscriberRefused(int max);
 

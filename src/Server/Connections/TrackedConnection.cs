@@ -8,6 +8,10 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
 {
     private const int Closed = int.MinValue;
 
+    // A connection that has sent no request counts as idle for this much longer. Otherwise a burst of connections that
+    // send nothing would replace those of working clients.
+    private const int UnusedHandicapSeconds = 30;
+
     private bool _isAuthenticated;
     private volatile bool _hasEndedRequest;
     private int _runningRequests; // their number; negative once it was set to Closed; interlocked
@@ -42,18 +46,18 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     /// Sorts the connections that a new one may replace, lowest first; null if this one must stay open. A connection
     /// without a valid access token can be replaced even if it is busy.
     /// </summary>
-    public (bool IsAuthenticated, bool WasUsed, bool HasRequest, long Since)? ClosingOrder
+    public (bool IsAuthenticated, bool HasRequest, long Since)? ClosingOrder
     {
         get
         {
             if (!IsAuthenticated)
             {
-                return (false, false, false, LastEndedAt);
+                return (false, false, LastEndedAt);
             }
 
-            // Without this, a burst of connections that send nothing would replace those of working clients.
             bool wasUsed = HasRequest || _hasEndedRequest;
-            return IdleSince is { } since ? (true, wasUsed, HasRequest, since) : null;
+            long handicap = wasUsed ? 0 : UnusedHandicapSeconds * time.TimestampFrequency;
+            return IdleSince is { } since ? (true, HasRequest, since - handicap) : null;
         }
     }
 

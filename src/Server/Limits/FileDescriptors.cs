@@ -50,17 +50,19 @@ internal sealed class FileDescriptors(int limit, int reserved, int wanted, TimeP
         _wasReached = true;
     }
 
-    // .NET has raised the soft limit to the hard one by now. Linux keeps both below int.MaxValue.
+    // .NET has raised the soft limit to the hard one by now.
     private static int ReadLimit()
     {
-        if (!File.Exists(LimitsFile))
+        try
         {
-            return int.MaxValue;
+            string line = File.ReadLines(LimitsFile)
+                .FirstOrDefault(static line => line.StartsWith(LimitName, StringComparison.Ordinal), LimitName);
+            string soft = line[LimitName.Length..].TrimStart().Split(' ')[0];
+            return int.TryParse(soft, CultureInfo.InvariantCulture, out int number) ? number : int.MaxValue;
         }
-
-        string line = File.ReadLines(LimitsFile)
-            .First(static line => line.StartsWith(LimitName, StringComparison.Ordinal));
-        string soft = line[LimitName.Length..].Split(' ', StringSplitOptions.RemoveEmptyEntries)[0];
-        return int.Parse(soft, CultureInfo.InvariantCulture);
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return int.MaxValue; // another system, or a sandbox
+        }
     }
 }

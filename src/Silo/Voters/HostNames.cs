@@ -27,9 +27,10 @@ internal static class HostNames
                 IEnumerable<string> addresses = found
                     .Select(static address => $"{address}")
                     .Order(StringComparer.Ordinal);
-                return found.Length == 0 || cache.ProblemOf(name) is not null
+                string resolves = cache.ProblemOf(name) is null ? "resolves" : "last resolved";
+                return found.Length == 0
                     ? $"{name} does not resolve"
-                    : $"{name} resolves to {string.Join(", ", addresses)}";
+                    : $"{name} {resolves} to {string.Join(", ", addresses)}";
             }
             catch (TimeoutException)
             {

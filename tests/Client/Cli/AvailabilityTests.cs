@@ -170,6 +170,10 @@ public sealed class AvailabilityTests
             "the primary a does not answer, and no master can take over: the voters a, v2 do not answer, and a majority has to; start a or v2",
             Availability.Of(seen).Reason
         );
+        Assert.Equal(
+            "the voters a, v2 do not answer, although a runs; check the voters' disks and ports",
+            Availability.Of(seen with { InSync = Healthy.InSync }).NoFailoverReason
+        );
     }
 
     private static ClusterObservation With(PrimaryProblems problems) => Healthy with { Primary = problems };

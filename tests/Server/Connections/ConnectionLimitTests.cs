@@ -29,8 +29,13 @@ public sealed class ConnectionLimitTests
         Assert.Equal(0, limit.Count);
     }
 
-    [Fact]
-    public async Task A_connection_without_any_request_is_replaced_before_an_older_idle_one()
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(60, false)]
+    public async Task A_connection_without_any_request_is_replaced_before_one_in_recent_use(
+        int idleSeconds,
+        bool isRecent
+    )
     {
         var budget = new MemoryBudget(1 << 20, _time);
         await using var connection = new Connection();
@@ -38,9 +43,9 @@ public sealed class ConnectionLimitTests
         var used = new TrackedConnection(connection, account, _time) { IsAuthenticated = true };
         Assert.True(used.TryBeginRequest());
         used.EndRequest();
-        _time.AdvanceSeconds(1);
+        _time.AdvanceSeconds(idleSeconds);
         var unused = new TrackedConnection(connection, account, _time) { IsAuthenticated = true };
-        Assert.Same(unused, new[] { used, unused }.MinBy(static tracked => tracked.ClosingOrder));
+        Assert.Same(isRecent ? unused : used, new[] { used, unused }.MinBy(static tracked => tracked.ClosingOrder));
     }
 
     [Fact]

@@ -190,7 +190,12 @@ internal sealed class SickMasters
     private void PrimaryDiesOnSlowDisks()
     {
         _cluster.SetSlownessOfAllDisks(Second * _pump.Pick([0.4, 0.6]));
-        RequireReply(_cache, "INCR count", 2 * Second);
+        for (int i = 0; i < 20; i++)
+        {
+            RequireReply(_cache, "INCR count", 2 * Second);
+            _pump.Require(i < 5 || _cache.Node!.Availability.IsRegistryReachable, "a slow registry counts as failed");
+        }
+
         _cluster.Kill(_primary, backAfter: 60 * Second);
         RequireReply(_cache, "INCR count", 10 * Second);
         Await("a second master", 30 * Second, () => _cluster.Storage.View!.OtherInSync);

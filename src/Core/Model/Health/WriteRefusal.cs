@@ -189,6 +189,11 @@ internal static class RefusalText
                 : "the registry does not answer: its storage is down, or the node that ran it has failed";
         }
 
+        if (observation.InSync.FirstOrDefault(master => silent.Contains(master.Name)) is { } running)
+        {
+            return $"{OfSilent(silent)}, although {running.Name} runs; check the voters' disks and ports";
+        }
+
         return $"{OfSilent(silent)}, and a majority has to; start {VotersToStart(silent, voterCount)}";
     }
 }

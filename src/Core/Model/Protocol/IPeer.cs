@@ -9,8 +9,8 @@ namespace Diststore.Core.Model.Protocol;
 public interface IPeer
 {
     /// <summary>
-    /// Returns the node's state. If <paramref name="write"/> is true, the node first waits for an fsync of its store, to
-    /// prove that its disk works. <see cref="DiskReport.HasWritten"/> says whether that has succeeded in time.
+    /// Returns the node's state. If <paramref name="write"/> is true, the node first waits for an fsync of its store,
+    /// to prove that its disk works. <see cref="DiskReport.HasWritten"/> says whether that has succeeded in time.
     /// </summary>
     [Alias("Ping"), ResponseTimeout(CallTimeouts.Limit)]
     Task<PingReply> PingAsync(bool write);

@@ -39,7 +39,7 @@ internal sealed class ClusterObserver(
     private volatile Availability _availability = Availability.Joined;
     private volatile PingReply? _primaryReply;
     private volatile PingReply[] _lastReplies = [];
-    private volatile LimpingMaster? _limping; // as the registry reported it in the last round
+    private volatile LimpingMaster? _limping; // as the registry last reported it
     private long _primaryRepliedAt; // a timestamp; volatile
 
     // The missing masters at the last update, by store id.
@@ -294,8 +294,14 @@ internal sealed class ClusterObserver(
     private async Task CheckRegistryAsync()
     {
         long epochBeforeCall = _epochAtLastUpdate;
-        StorageReport? report = await context.CallRegistryAsync(static registry => registry.CheckStorageAsync());
-        _limping = report?.Limping;
+
+        // The check can wait for the fsyncs of a change at the voters, whose disks may be as slow as the primary's.
+        TimeSpan fsync = _primaryReply?.Disk.LastFsync ?? TimeSpan.Zero;
+        TimeSpan timeout = context.Settings.ReplyTimeout * (fsync > context.Settings.Timeouts.Late ? 3 : 1);
+        StorageReport? report = await context.CallRegistryAsync(
+            static registry => registry.CheckStorageAsync(),
+            timeout
+        );
         _registryState = report switch
         {
             null => RegistryState.Silent,
@@ -321,6 +327,7 @@ internal sealed class ClusterObserver(
             return;
         }
 
+        _limping = report.Limping;
         _registryHasNoView = report.View is null;
         _awaitedMaster = report.AwaitedMaster;
         _refusedOlderStore = report.OlderStore;

@@ -123,6 +123,7 @@ internal sealed class StatusReporter(
     public async Task<PingReply> HandlePingAsync(bool write)
     {
         bool hasWritten = write && await TryWriteAsync();
+        bool isInAllowance = context.Allowance.IsActive && !context.Disk.HasHangingReads;
         IStore store = context.Store;
         StoreState state = store.State;
         IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
@@ -159,7 +160,7 @@ internal sealed class StatusReporter(
         )
         {
             IsWarmPrimary = roleManager.Primary?.Age >= context.Settings.Timeouts.WarmUp,
-            Disk = new DiskReport(hasWritten, context.Allowance.IsActive, context.Disk.LastFsync),
+            Disk = new DiskReport(hasWritten, isInAllowance, context.Disk.LastFsync),
             Details = new NodeDetails(
                 context.Settings.Url,
                 context.Settings.Version,
@@ -173,8 +174,8 @@ internal sealed class StatusReporter(
         };
     }
 
-    // Returns true after an fsync. If none is under way, the store adopts the newest view again. So pings add no load to
-    // a busy disk, and do not pile up at one that hangs.
+    // Returns true after an fsync. If none is under way, the store adopts the newest view again. So pings add no load
+    // to a busy disk, and do not pile up at one that hangs.
     private async Task<bool> TryWriteAsync()
     {
         bool wouldWaitBehindLargeBatch = context.Allowance.IsActive && context.Disk.Writes.Stall > TimeSpan.Zero;
