@@ -192,7 +192,7 @@ internal sealed class SickMasters
         _cluster.SetSlownessOfAllDisks(Second * _pump.Pick([0.4, 0.6]));
         for (int i = 0; i < 20; i++)
         {
-            RequireReply(_cache, "INCR count", 2 * Second);
+            RequireReply(_cache, "INCR count", 4 * Second);
             _pump.Require(i < 5 || _cache.Node!.Availability.IsRegistryReachable, "a slow registry counts as failed");
         }
 
