@@ -30,7 +30,6 @@ internal sealed partial class SimCluster
     internal const int LocalClientCount = 3;
     private const int GatewayClientCount = 2;
     internal const int BankClientCount = 2;
-    private const int MaxCatchUpSeconds = 20;
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(12);
     private static readonly TimeSpan Settling = TimeSpan.FromSeconds(6);
 
@@ -274,13 +273,6 @@ internal sealed partial class SimCluster
         CollectionClients.IsStopped = true;
         QueueClients.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
-
-        // A watcher that has waited for killed nodes can be far behind.
-        for (int i = 0; i < MaxCatchUpSeconds && _watchers.Any(static watcher => watcher.IsCatchingUp); i++)
-        {
-            RunFor(TimeSpan.FromSeconds(1));
-        }
-
         CheckRecovered(faultDuration);
         var checks = new SimChecks(_pump, _applied, _history, _viewLog);
         checks.Run();

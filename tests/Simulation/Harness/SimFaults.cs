@@ -55,7 +55,9 @@ internal sealed partial class SimFaults(
         {
             cluster.StartIfDown(node);
             node.SetWriteErrorRate(0);
-            if (node.HasFailed)
+
+            // A graceful stop would end seconds later, and leave clients waiting for most of the recovery.
+            if (node.HasFailed || node.Node!.IsStopping)
             {
                 cluster.Restart(node);
             }

@@ -21,7 +21,6 @@ internal sealed class SimWatcher
     private ResumeToken _resumeToken;
     private bool _hasRelisted;
     private Era _passEra;
-    private TimeSpan _advancedAt;
 
     public SimWatcher(Pump pump, SimViewLog viewLog, int number, ChangeFilter filter)
     {
@@ -31,9 +30,6 @@ internal sealed class SimWatcher
     }
 
     public int Seen { get; private set; }
-
-    /// <summary>True if the watcher has received a change within the last second.</summary>
-    public bool IsCatchingUp => _pump.Elapsed - _advancedAt < TimeSpan.FromSeconds(1);
 
     /// <summary>Pages that advanced the watcher beyond their last entry.</summary>
     public int Skipped { get; private set; }
@@ -126,7 +122,6 @@ internal sealed class SimWatcher
             );
             _resumeToken = changes.TokenAt(header.Version);
             _state[header.Key] = (header, entry);
-            _advancedAt = _pump.Elapsed;
             Seen++;
         }
 
