@@ -125,15 +125,15 @@ internal sealed class SickMasters
     private void HungDiskInLargeBatch()
     {
         _secondary.Drive.Slowness = TimeSpan.MaxValue;
-        SendLargeBatch();
-        RequireSameView(3 * Second);
+        SendLargeBatch(megabytes: 40);
+        RequireSameView(9 * Second);
         AwaitRemoval(_secondary, 4 * Second);
     }
 
     // The allowance of the remaining master lasts longer than its work.
     private void FreezeAfterLargeBatch()
     {
-        SendLargeBatch();
+        SendLargeBatch(megabytes: 13);
         Await("the large batch", 10 * Second, () => _secondary.Disk.State.Entries > 1);
         _primary.Scheduler.Pause();
         AwaitRemoval(_primary, 2.2 * Second);
@@ -315,10 +315,10 @@ internal sealed class SickMasters
     private SimClient ClientAt(SimNode node) =>
         new(SimRedisClients.ServicesOn(node.Node!, node.Clock, _pump, SimRedisClients.UsualTimes));
 
-    // Its allowance is three seconds.
-    private void SendLargeBatch()
+    // Its allowance is one second for each 4 MiB.
+    private void SendLargeBatch(int megabytes)
     {
-        string[] sets = [.. Enumerable.Range(0, 13).Select(static i => $"SETRANGE large-{i} 1000000 x")];
+        string[] sets = [.. Enumerable.Range(0, megabytes).Select(static i => $"SETRANGE large-{i} 1000000 x")];
         _primary.Scheduler.Post(() => ClientAt(_primary).SendAsync(["MULTI", .. sets, "EXEC"]));
     }
 
