@@ -25,6 +25,9 @@ internal sealed class MasterComparison(
     private const int StepsPerPlainPing = 4;
     private const int StepsPerWritingPing = 10;
 
+    // A failed ping is repeated sooner, because the failover after a crash waits for three of them.
+    private const int StepsAfterFailedPing = 2;
+
     // A disk is behind after this many further writes of the other one. With a fast disk they take
     // FailureTimeouts.Disk, and with a slow one longer.
     private const int WritesBehindLimit = 4;
@@ -151,7 +154,8 @@ internal sealed class MasterComparison(
 
     private void SendPings(Master master, Master other)
     {
-        if (_step % StepsPerPlainPing == 0)
+        int period = master.FailedPlainPings > 0 ? StepsAfterFailedPing : StepsPerPlainPing;
+        if (_step % period == 0)
         {
             _ = PingAsync(master, other, write: false);
         }
