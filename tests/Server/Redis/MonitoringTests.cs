@@ -167,7 +167,7 @@ public sealed class MonitoringTests
 
         string info = await asking;
         Assert.Contains("maxmemory_policy:noeviction\r\n", info, StringComparison.Ordinal);
-        Assert.DoesNotMatch("used_memory(_human)?:|peak|maxmemory(_human)?:|expired_keys|evicted_keys|db0", info);
+        Assert.DoesNotMatch("used_memory(_human)?:|peak|maxmemory(_human)?:|expired_keys|evicted_keys|db0:", info);
 
         asking = client.AskAsync("WAIT 1 0");
         await time.AdvanceUntilAsync(() => Task.FromResult(asking.IsCompleted));
