@@ -1,20 +1,18 @@
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Core.Paxos;
 
 /// <summary>The timeouts of the voters and their clients.</summary>
 /// <param name="ReplyTimeout">The setting <c>Masters:ReplyTimeout</c>, from which all of them follow.</param>
 public sealed record VoterTimeouts(TimeSpan ReplyTimeout)
 {
-    // A call may have to connect first. A shorter timeout would gain nothing, because a majority does not wait for a
-    // silent voter.
-    private static readonly TimeSpan MinVote = TimeSpan.FromMilliseconds(500);
-
     /// <summary>The timeouts for the default of the setting.</summary>
     public static VoterTimeouts Default { get; } = new(TimeSpan.FromSeconds(1));
 
     /// <summary>
     /// The timeout of a call between voters. The call can wait for two fsyncs: a running one, and then its own.
     /// </summary>
-    public TimeSpan Vote => ReplyTimeout > MinVote ? ReplyTimeout : MinVote;
+    public TimeSpan Vote => new FailureTimeouts(ReplyTimeout).Disk;
 
     /// <summary>The time after which a proposer stops repeating a failed round, and a client a failed read.</summary>
     public TimeSpan Retries => 3 * Vote;

@@ -50,7 +50,7 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
     /// <summary>Waits for a call. Sends a report if this node is one of two masters, and the call is late.</summary>
     public async Task<T> ReportIfLateAsync<T>(MasterView view, Task<T> call)
     {
-        if (IsOneOfTwoMasters(view))
+        if (view.IsOneOfTwoMasters(context.Self))
         {
             await call.WaitAsync(context.Settings.Timeouts.Late, context.Time).IgnoreFailure();
             if (!call.IsCompleted)
@@ -66,14 +66,11 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
     public void ReportIfDiskIsLate()
     {
         bool isLate = context.Disk.Writes.Stall >= context.Settings.Timeouts.Late || context.Disk.HasHangingReads;
-        if (isLate && views.Newest is { } view && IsOneOfTwoMasters(view))
+        if (isLate && views.Newest is { } view && view.IsOneOfTwoMasters(context.Self))
         {
             Report(view, isAboutOwnDisk: true);
         }
     }
-
-    private bool IsOneOfTwoMasters(MasterView view) =>
-        view.OtherInSync && (view.Primary == context.Self || view.Other == context.Self);
 
     // The next report about the same epoch is due when Pause has passed since Timestamp.
     private readonly record struct LastReport(long Epoch, long Timestamp, TimeSpan Pause);

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
@@ -266,6 +265,5 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
     private void AssertNoErrors() =>
         Assert.Equal("", string.Concat(_writers.SelectMany(static writer => writer.Errors)));
 
-    private async Task<Wire> ConnectAsync() =>
-        new(new TcpClient { Client = await NetworkNamespace.ConnectAsync(_lan.Server, GatewayRedis) });
+    private async Task<Wire> ConnectAsync() => await NetworkNamespace.ConnectRedisAsync(_lan.Server, GatewayRedis);
 }

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Net.Sockets;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -138,14 +137,8 @@ public sealed class ConnectionFaultTests(ITestOutputHelper output)
         return NetworkNamespace.Create();
     }
 
-    private static async Task<Wire> ConnectAsync(NetworkNamespace network, IPAddress address)
-    {
-        Socket socket = await NetworkNamespace.ConnectAsync(network, new IPEndPoint(address, RedisPort));
-        var client = new TcpClient();
-        client.Client.Dispose();
-        client.Client = socket;
-        return new Wire(client);
-    }
+    private static Task<Wire> ConnectAsync(NetworkNamespace network, IPAddress address) =>
+        NetworkNamespace.ConnectRedisAsync(network, new IPEndPoint(address, RedisPort));
 
     private static async Task IncrementAsync(Wire client, int expected, ProcessCluster cluster)
     {

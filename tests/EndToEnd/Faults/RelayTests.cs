@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -89,8 +88,7 @@ public sealed class RelayTests
 
     private static async Task<Wire> ConnectAsync(NetworkNamespace machine)
     {
-        Socket socket = await NetworkNamespace.ConnectAsync(machine, new IPEndPoint(IPAddress.Loopback, RedisPort));
-        return new Wire(new TcpClient { Client = socket });
+        return await NetworkNamespace.ConnectRedisAsync(machine, new IPEndPoint(IPAddress.Loopback, RedisPort));
     }
 
     private static Task WaitForWritesAsync(HttpApi http, ProcessCluster cluster) =>

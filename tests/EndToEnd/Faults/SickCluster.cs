@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Net.Sockets;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Tests.Common;
@@ -79,8 +78,7 @@ internal sealed class SickCluster(ITestOutputHelper output) : IAsyncDisposable
     }
 
     /// <summary>Connects another client to the gateway.</summary>
-    public async Task<Wire> ConnectAsync() =>
-        new(new TcpClient { Client = await NetworkNamespace.ConnectAsync(Lan.Server, Redis) });
+    public async Task<Wire> ConnectAsync() => await NetworkNamespace.ConnectRedisAsync(Lan.Server, Redis);
 
     /// <summary>Runs the command <c>diststore</c> against the gateway.</summary>
     public Task<(int ExitCode, string Output)> RunAsync(params string[] command) =>

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using Microsoft.Win32.SafeHandles;
 using static Diststore.Tests.Common.Programs;
 
@@ -62,6 +63,10 @@ internal sealed partial class NetworkNamespace : IDisposable
         File.Copy("/etc/hosts", network.HostsFile, overwrite: true);
         return network;
     }
+
+    /// <summary>Connects a Redis client from a network, or from the test's own if that is null.</summary>
+    public static async Task<Wire> ConnectRedisAsync(NetworkNamespace? network, IPEndPoint server) =>
+        new(new TcpClient { Client = await ConnectAsync(network, server) });
 
     /// <summary>Connects to a port inside the namespace, or on the host network if there is none.</summary>
     public static async ValueTask<Socket> ConnectAsync(NetworkNamespace? network, EndPoint endpoint)

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
-using System.Net.Sockets;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common.Redis;
 
@@ -51,8 +50,7 @@ internal sealed class Bystander : IDisposable
     /// <summary>Connects and begins, inside a network namespace if there is one.</summary>
     public static async Task<Bystander> StartAsync(IPEndPoint server, NetworkNamespace? network, SiloProcess primary)
     {
-        async Task<Wire> ConnectAsync() =>
-            new(new TcpClient { Client = await NetworkNamespace.ConnectAsync(network, server) });
+        async Task<Wire> ConnectAsync() => await NetworkNamespace.ConnectRedisAsync(network, server);
 
         return new Bystander(await ConnectAsync(), await ConnectAsync(), primary);
     }

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
-using System.Net.Sockets;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -51,7 +50,7 @@ internal sealed class CounterWriter : IAsyncDisposable
 
     public static async Task<CounterWriter> OverRedisAsync(NetworkNamespace machine, IPEndPoint server)
     {
-        var wire = new Wire(new TcpClient { Client = await NetworkNamespace.ConnectAsync(machine, server) });
+        Wire wire = await NetworkNamespace.ConnectRedisAsync(machine, server);
         return new CounterWriter(async key => (await wire.AskAsync($"INCR {key}")).TrimStart(':'), wire);
     }
 

@@ -17,7 +17,7 @@ internal readonly struct FailureTimeouts(TimeSpan replyTimeout)
     /// <summary>The timeout of a plain ping in a round: 500 ms.</summary>
     public TimeSpan Ping => _unit / 2;
 
-    /// <summary>The time for a ping that writes, and by which one disk may be behind the other: 1 s.</summary>
+    /// <summary>The time for a vote or a ping that writes, and by which a disk may be behind the other: 1 s.</summary>
     public TimeSpan Disk => _unit;
 
     /// <summary>A read of many rows hangs after 10 s. A read of one key gets <see cref="Disk"/>.</summary>

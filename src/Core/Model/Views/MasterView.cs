@@ -67,6 +67,9 @@ public sealed record MasterView(
         }
     }
 
+    /// <summary>Returns whether two masters are in sync, and that incarnation is one of them.</summary>
+    internal bool IsOneOfTwoMasters(MasterId node) => OtherInSync && (Primary == node || Other == node);
+
     /// <summary>
     /// Returns the role of the node with this name, even if the node has restarted since the view was made.
     /// </summary>

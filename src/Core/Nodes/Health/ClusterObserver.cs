@@ -88,7 +88,7 @@ internal sealed class ClusterObserver(
         get
         {
             LimpingMaster? limping = _limping;
-            bool isOneOfTwo = views.Newest is { OtherInSync: true } view && view.InSyncSet.Contains(context.Self);
+            bool isOneOfTwo = views.Newest?.IsOneOfTwoMasters(context.Self) == true;
             return isOneOfTwo && limping?.Id == context.Self ? limping : null;
         }
     }
