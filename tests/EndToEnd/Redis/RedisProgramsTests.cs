@@ -211,8 +211,9 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         );
         log.WriteLine(connecting.ToString());
 
-        // If a reply of the handshake is missing, the client waits for its timeout and may still connect.
-        Assert.Contains("tasks completed cleanly", connecting.ToString(), StringComparison.Ordinal);
+        // If a reply of the handshake is missing, the client waits for its timeout and may still connect. It logs
+        // the second text if all replies have arrived before it begins to wait.
+        Assert.Matches("tasks completed cleanly|All tasks are already complete", connecting.ToString());
         IServer server = connection.GetServers().Single();
         IDatabase db = connection.GetDatabase();
         Show("server", server.Protocol, server.ServerType, server.IsReplica, server.DatabaseCount);
