@@ -31,7 +31,7 @@ internal sealed class ForgetCommand : CliCommand
         [
             "--forget",
             parsed.GetValue(_node)!,
-            .. Daemon.SettingsArguments(parsed.GetValue(_config)),
+            .. Daemon.SettingsArguments(parsed.GetValue(_config), Shared.FolderOf(parsed)),
         ];
         string report = await new Daemon(Terminal).RunAsync(arguments, cancellationToken);
         return await PrintAsync(parsed, new DoneOutput(report), report);

@@ -47,7 +47,11 @@ internal sealed class RestoreCommand : CliCommand
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        string[] arguments = [.. OperationArguments(parsed), .. Daemon.SettingsArguments(parsed.GetValue(_config))];
+        string[] arguments =
+        [
+            .. OperationArguments(parsed),
+            .. Daemon.SettingsArguments(parsed.GetValue(_config), Shared.FolderOf(parsed)),
+        ];
         var daemon = new Daemon(Terminal);
         if (!parsed.GetValue(_yes))
         {

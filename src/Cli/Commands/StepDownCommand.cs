@@ -32,7 +32,7 @@ internal sealed class StepDownCommand : ClusterCommand
     )
     {
         string? node = parsed.GetValue(_node);
-        if (node is null && Shared.AddressesOf(parsed).Length > 1)
+        if (node is null && Shared.AddressesOf(parsed).Addresses.Length > 1)
         {
             // The request could reach any of the addresses, so an arbitrary node would step down.
             string masters = ClusterText.DescribeMasters(await client.Cluster.GetAsync(cancellationToken));

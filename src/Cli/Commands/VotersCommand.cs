@@ -51,7 +51,7 @@ internal sealed class VotersCommand : CliCommand
             }
         }
 
-        string[] settings = Daemon.SettingsArguments(parsed.GetValue(_config));
+        string[] settings = Daemon.SettingsArguments(parsed.GetValue(_config), Shared.FolderOf(parsed));
         string output = await new Daemon(Terminal).RunAsync(
             ["--voters", string.Join(' ', request), .. settings],
             cancellationToken

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Cli.Commands;
 using Diststore.Cli.Operating;
+using Diststore.Cli.Setup;
 using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
@@ -18,8 +19,12 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(ExportOutput))]
 [JsonSerializable(typeof(ImportOutput))]
 [JsonSerializable(typeof(IncrementOutput))]
+[JsonSerializable(typeof(JoinFile))]
+[JsonSerializable(typeof(JoinFileVersion))]
 [JsonSerializable(typeof(KeyCount))]
+[JsonSerializable(typeof(NewTokenOutput))]
 [JsonSerializable(typeof(RedisImportOutput))]
+[JsonSerializable(typeof(TokenOutput))]
 [JsonSerializable(typeof(VerifiedBackup))]
 [JsonSerializable(typeof(VoterList))]
 [JsonSerializable(typeof(WriteOutput))]
@@ -40,7 +45,7 @@ internal sealed partial class CliJson : JsonSerializerContext
     /// <summary>Returns a value as a line without its line feed.</summary>
     public static string Line(object value) => JsonSerializer.Serialize(value, value.GetType(), Readable);
 
-    /// <summary>Parses a line that <c>diststored</c> has printed.</summary>
+    /// <summary>Parses a line that <c>diststored</c> or another command has printed.</summary>
     /// <exception cref="JsonException">The line does not match the type.</exception>
     public static T Parse<T>(string line) =>
         (T)(JsonSerializer.Deserialize(line, typeof(T), Readable) ?? throw new JsonException());

@@ -31,7 +31,8 @@ internal static class Failures
             DiststoreUnavailableException => new(ExitCode.Unavailable, MessageOf(exception)),
             DiststoreException { Problem: DiststoreProblem.Unauthorized } => new(
                 ExitCode.Refused,
-                "the cluster requires a valid access token; check --token-file or DISTSTORE_TOKEN_FILE"
+                "the cluster requires a valid access token; check --token-file or DISTSTORE_TOKEN_FILE, "
+                    + "or run this as root on a node, without --url and DISTSTORE_URL"
             ),
             // The server's reason is enough. The address and the number of attempts do not matter here.
             DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Diststore.Cli.Setup;
 using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
@@ -36,14 +37,24 @@ internal sealed class SharedOptions(Terminal terminal)
     {
         Description =
             "Address of a node or gateway. Repeat it or use commas for several. "
-            + $"Default: DISTSTORE_URL or {DefaultUrl}.",
+            + $"Default: DISTSTORE_URL, or this machine's cluster, or {DefaultUrl}.",
         HelpName = "URL",
     };
 
     private readonly Option<string?> _tokenFile = new("--token-file")
     {
-        Description = "File with the bearer token in its first line. Default: DISTSTORE_TOKEN_FILE.",
+        Description =
+            "File with the bearer token in its first line. "
+            + "Default: DISTSTORE_TOKEN_FILE, or this machine's admin token if no URL is given.",
         HelpName = "FILE",
+    };
+
+    private readonly Option<string?> _directory = new("--directory")
+    {
+        Description =
+            "Folder with this machine's settings and secrets. "
+            + $"Default: DISTSTORE_DIRECTORY or {SettingsFolder.PackagedPath}.",
+        HelpName = "FOLDER",
     };
 
     private readonly Option<string?> _caFile = new("--ca-file")
@@ -70,7 +81,7 @@ internal sealed class SharedOptions(Terminal terminal)
     {
         Description =
             "Time limit for a call including retries, up to 5m: seconds, or a number with s or m. "
-            + $"Default: {DefaultTimeoutSeconds}s.",
+            + $"Default: {DefaultTimeoutSeconds}s; init and join wait 2m for their server.",
         HelpName = "TIME",
     };
 
@@ -80,7 +91,7 @@ internal sealed class SharedOptions(Terminal terminal)
     public void AddTo(Command root)
     {
         _output.AcceptOnlyFromAmong("table", "json", "plain");
-        Option[] options = [_urls, _tokenFile, _caFile, _certificateFile, _output, _timeout];
+        Option[] options = [_urls, _tokenFile, _directory, _caFile, _certificateFile, _output, _timeout];
         foreach (Option option in options)
         {
             option.Recursive = true;
@@ -97,14 +108,13 @@ internal sealed class SharedOptions(Terminal terminal)
             _ => terminal.IsOutputTerminal ? OutputKind.Table : OutputKind.Plain,
         };
 
-    /// <summary>Returns the addresses from the command line or the environment.</summary>
-    public string[] AddressesOf(ParseResult parsed)
-    {
-        string[] urls = parsed.GetValue(_urls) is { Length: > 0 } named
-            ? named
-            : [terminal.GetVariable("DISTSTORE_URL") ?? DefaultUrl];
-        return [.. urls.SelectMany(SplitAtCommas).Select(WithScheme)];
-    }
+    /// <summary>Returns the folder with this machine's settings.</summary>
+    public SettingsFolder FolderOf(ParseResult parsed) =>
+        new(parsed.GetValue(_directory) ?? terminal.GetVariable("DISTSTORE_DIRECTORY"));
+
+    /// <summary>Returns the value of <c>--timeout</c>, or else the command's default.</summary>
+    public TimeSpan TimeoutOf(ParseResult parsed, double defaultSeconds) =>
+        parsed.GetValue(_timeout) is { } given ? Durations.Parse(given) : TimeSpan.FromSeconds(defaultSeconds);
 
     /// <summary>Creates the client.</summary>
     /// <param name="parsed">The command line.</param>
@@ -131,21 +141,54 @@ internal sealed class SharedOptions(Terminal terminal)
     /// <summary>Returns the options that <see cref="CreateClient"/> uses.</summary>
     public DiststoreClientOptions ClientOptionsOf(ParseResult parsed, double? defaultTimeoutSeconds = null)
     {
-        string[] addresses = AddressesOf(parsed);
+        (string[] addresses, bool areFromSettings) = AddressesOf(parsed);
+        string? tokenFile = parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE");
+
+        // The admin token goes only to the addresses of the settings. Otherwise --url could send it to a stranger.
+        string adminToken = FolderOf(parsed).AdminTokenPath;
+        if (tokenFile is null && areFromSettings && File.Exists(adminToken))
+        {
+            tokenFile = adminToken;
+        }
+
         var options = new DiststoreClientOptions
         {
-            Token = ReadSecret(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),
+            Token = ReadSecret(tokenFile),
+            AddressOrder = areFromSettings ? AddressOrder.AsListed : AddressOrder.Random,
             CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE"),
             CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE"),
             OnRetry = defaultTimeoutSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
+            Timeout = TimeoutOf(parsed, defaultTimeoutSeconds ?? DefaultTimeoutSeconds),
         };
-        options.Timeout = parsed.GetValue(_timeout) is { } given
-            ? Durations.Parse(given)
-            : TimeSpan.FromSeconds(defaultTimeoutSeconds ?? DefaultTimeoutSeconds);
         TimeSpan timePerAttempt = options.Timeout / AttemptsPerTimeout;
         options.AttemptTimeout = timePerAttempt > MinAttemptTimeout ? timePerAttempt : MinAttemptTimeout;
         options.AddAddresses(addresses);
         return options;
+    }
+
+    /// <summary>Returns the addresses from the command line, the environment or this machine's settings.</summary>
+    public (string[] Addresses, bool AreFromSettings) AddressesOf(ParseResult parsed)
+    {
+        string[] urls = parsed.GetValue(_urls) ?? [];
+        if (urls.Length == 0 && terminal.GetVariable("DISTSTORE_URL") is { } variable)
+        {
+            urls = [variable];
+        }
+
+        if (urls.Length > 0)
+        {
+            return ([.. urls.SelectMany(SplitAtCommas).Select(WithScheme)], false);
+        }
+
+        try
+        {
+            return FolderOf(parsed).ReadSettings() is { } settings ? (settings.Urls, true) : ([DefaultUrl], false);
+        }
+        catch (UnauthorizedAccessException)
+        {
+            // The operator has closed the settings to this user, who can still use a node on this machine.
+            return ([DefaultUrl], false);
+        }
     }
 
     private static string[] SplitAtCommas(string urls) =>

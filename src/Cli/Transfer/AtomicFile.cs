@@ -37,6 +37,16 @@ internal sealed class AtomicFile : IAsyncDisposable
     /// <summary>The incomplete file.</summary>
     public FileStream Content { get; }
 
+    /// <summary>Deletes the incomplete files of a final name. No other process may be writing one.</summary>
+    public static void DeleteIncomplete(string path)
+    {
+        var target = new FileInfo(FileNames.FollowLinks(path));
+        foreach (FileInfo incomplete in target.Directory!.GetFiles($"{target.Name}.*{PartialEnding}"))
+        {
+            incomplete.Delete();
+        }
+    }
+
     /// <summary>Flushes the file to disk and gives it its final name.</summary>
     /// <exception cref="IOException">
     /// A file with the final name exists, and <paramref name="overwrite"/> is false.

@@ -227,6 +227,13 @@ public abstract record CommonSettings
             provider.GetService<EventRecorder>()
         ));
 
+    /// <summary>Tries this process' key at other nodes. See <see cref="ClusterProbe.RunAsync"/>.</summary>
+    /// <exception cref="ConfigurationException">There is no key.</exception>
+    public Task<string> ProbeAsync(ClusterPort port, PeerIdentity? identity, IEnumerable<string> addresses) =>
+        identity is null
+            ? throw new ConfigurationException("--probe needs Diststore:Security:ClusterKeyFile.")
+            : new ClusterProbe(Cluster.Id, port, identity).RunAsync(addresses);
+
     /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
     protected void Load(IConfiguration configuration)

@@ -128,9 +128,8 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         }
 
         silo.Configure<SiloConnectionOptions>(EndSilentConnections);
-        if (settings.HasClusterKey)
+        if (settings.Identity is { } identity)
         {
-            PeerIdentity identity = ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
             GuardPorts(silo.Services, identity);
         }
 

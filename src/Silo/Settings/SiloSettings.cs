@@ -54,6 +54,10 @@ internal sealed record SiloSettings : CommonSettings
     /// </summary>
     public IReadOnlyList<string> ClusterKeys => Security.ClusterKey?.Split(',', StringSplitOptions.TrimEntries) ?? [];
 
+    /// <summary>The identity that this node proves to the others; <see langword="null"/> without a key.</summary>
+    public PeerIdentity? Identity =>
+        HasClusterKey ? ClusterKey.IdentityOf(ClusterKeys[0], PeerRole.Node, Node.Name) : null;
+
     /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
     public IPEndPoint? Group => Multicast.Enabled ? new(IPAddress.Parse(Multicast.Group), Multicast.Port) : null;
 

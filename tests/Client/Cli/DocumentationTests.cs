@@ -76,6 +76,12 @@ public sealed partial class DocumentationTests
                 continue;
             }
 
+            // They set up this machine. The runbooks' test runs them.
+            if (SetupCommand().IsMatch(line.Text))
+            {
+                continue;
+            }
+
             CliRun run = await RunAsync(line, folder, daemon);
             int expected = Has(line.Text, "--nodes 5") ? 1 : 0; // there are three nodes
             if (run.Code != expected || (Has(line.Text, "diststore get") && !Has(run.Output, line.Shown)))
@@ -141,6 +147,9 @@ public sealed partial class DocumentationTests
     private static bool Has(string text, string part) => text.Contains(part, StringComparison.Ordinal);
 
     private static Terminal Nowhere() => new(Stream.Null, Stream.Null, TextWriter.Null, TextWriter.Null);
+
+    [GeneratedRegex("diststore (init|join|token)")]
+    private static partial Regex SetupCommand();
 
     [GeneratedRegex(@"http://[\w.]+:8181")]
     private static partial Regex Addresses();

@@ -28,6 +28,11 @@ internal sealed class FakeDaemon : IDisposable
             exit 0
         fi
 
+        case $3 in
+            --probe) cat "$here/probed" 2>/dev/null; exit 0 ;;
+            --gateway-key) echo "gateway:$4:derived"; exit 0 ;;
+        esac
+
         if [ "$1" = --verify ]; then
             if [ "$(cat "$2")" != whole ]; then
                 echo "$2 is damaged: it ends too early." >&2
@@ -71,8 +76,11 @@ internal sealed class FakeDaemon : IDisposable
     /// <summary>Lets the next requests show a voter that does not answer.</summary>
     public void LoseVoter() => File.WriteAllText(Path.Combine(Folder, "lost"), "");
 
+    /// <summary>Sets the output of <c>--probe</c>.</summary>
+    public void Probes(params string[] lines) => File.WriteAllLines(Path.Combine(Folder, "probed"), lines);
+
     public Surroundings Around(string? typed = null) =>
-        new() { Typed = typed, Environment = { ["DISTSTORED"] = Program } };
+        new() { Typed = typed, Environment = { ["DISTSTORED"] = Program, ["DISTSTORE_GATEWAY"] = Program } };
 
     public void Dispose() => Temporary.Dispose();
 }

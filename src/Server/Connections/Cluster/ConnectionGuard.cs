@@ -160,7 +160,7 @@ public sealed partial class ConnectionGuard(
 
     private static string DescribeFailure(OpeningConnection opening, Exception exception)
     {
-        if (opening.Timeout.IsCancellationRequested)
+        if (opening.HasTimedOut)
         {
             return $"did not complete the handshake within {Timeout.TotalSeconds} s";
         }

@@ -27,6 +27,9 @@ internal sealed class OpeningConnection : IDisposable
     /// <summary>Cancelled when the connection has not been opened in time.</summary>
     public CancellationToken Timeout => _timeout.Token;
 
+    /// <summary>True if the connection was not opened in time. It can also be read after the disposal.</summary>
+    public bool HasTimedOut => _timeout.IsCancellationRequested;
+
     /// <summary>True if all handshakes are complete.</summary>
     public bool IsOpen { get; private set; }
 

@@ -1,0 +1,110 @@
+using System.CommandLine;
+using System.Text;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Setup;
+
+namespace Diststore.Cli.Commands;
+
+/// <summary>Makes this machine a node or a gateway of the cluster that a <see cref="JoinFile"/> describes.</summary>
+internal sealed class JoinCommand : SetupCommand
+{
+    private readonly Argument<string> _file = new("file")
+    {
+        Description = "A file with the output of join-file or init --print, or - for standard input.",
+        HelpName = "FILE",
+    };
+
+    private readonly Option<bool> _update = new("--update")
+    {
+        Description =
+            "On a machine that has joined: replace its access tokens, its admin token and its list of addresses.",
+    };
+
+    public JoinCommand(SharedOptions shared)
+        : base(
+            "join",
+            "Set up this machine from a join file, and start its node or gateway. A repeat is harmless.",
+            shared,
+            "diststore join cluster.join",
+            "diststore join - --redis-port 6390",
+            "diststore join --update -"
+        )
+    {
+        AddParameters(_file, _update);
+    }
+
+    /// <inheritdoc/>
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
+    {
+        JoinFile file = await ReadAsync(parsed.GetRequiredValue(_file), cancellationToken);
+        SettingsFolder folder = Shared.FolderOf(parsed);
+        var setup = new MachineSetup(Terminal, folder);
+        ServerSettings? settings;
+        using (folder.Lock())
+        {
+            settings = folder.ReadSettings();
+            if (settings is null)
+            {
+                settings = Machine.NewSettings(parsed, file, folder);
+                RequireOtherFounder(settings, file);
+                await setup.CreateAsync(settings, file, cancellationToken);
+            }
+            else
+            {
+                setup.RequireSameCluster(settings, file);
+                Machine.RequireUnchanged(parsed, settings);
+                List<string> changes = setup.DescribeUpdate(settings, file);
+                if (parsed.GetValue(_update))
+                {
+                    await setup.UpdateAsync(settings, file, cancellationToken);
+                    string report = string.Join('\n', changes.DefaultIfEmpty("nothing has changed"));
+                    return await PrintAsync(parsed, new DoneOutput(report), report);
+                }
+
+                if (changes.Count > 0)
+                {
+                    Terminal.Report("this machine keeps its tokens and addresses; --update takes those of the file");
+                }
+            }
+        }
+
+        return await StartAsync(parsed, settings, cancellationToken);
+    }
+
+    // The only voter would begin an empty cluster with the key of the real one, which may have grown since.
+    private static void RequireOtherFounder(ServerSettings settings, JoinFile file)
+    {
+        if (!settings.IsGateway && file.Join.SequenceEqual([settings.Address]))
+        {
+            throw new UsageException(
+                $"the join file lists only this machine, {settings.Address}, so it would begin a second cluster. "
+                    + "Nothing was changed. Get a new join file from a node that runs, "
+                    + "or begin a new cluster with 'diststore init'"
+            );
+        }
+    }
+
+    private async Task<JoinFile> ReadAsync(string name, CancellationToken cancellationToken)
+    {
+        if (name != FileNames.StandardStreamName && !Path.Exists(name))
+        {
+            // The error leaves out the name, because an operator may have given the file's content in its place.
+            throw new CommandFailedException(
+                ExitCode.File,
+                "the join file does not exist; name a file, or - for standard input"
+            );
+        }
+
+        await using Stream input = await FileNames.OpenInputAsync(Terminal, name, "the join file", cancellationToken);
+
+        // A longer input is cut short, which Parse notices.
+        byte[] content = new byte[JoinFile.MaxBytes];
+        int length = await input.ReadAtLeastAsync(
+            content,
+            content.Length,
+            throwOnEndOfStream: false,
+            cancellationToken
+        );
+        return JoinFile.Parse(Encoding.UTF8.GetString(content, 0, length));
+    }
+}

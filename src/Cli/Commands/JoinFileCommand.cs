@@ -1,0 +1,92 @@
+using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+using Diststore.Cli.Setup;
+
+namespace Diststore.Cli.Commands;
+
+/// <summary>Prints the <see cref="JoinFile"/> of this machine's cluster.</summary>
+internal sealed class JoinFileCommand : CliCommand
+{
+    // All gateways share one key. Its name need not be that of a gateway.
+    private const string GatewayKeyName = "gateway";
+
+    private readonly Option<bool> _cacheOnly = new("--cache-only")
+    {
+        Description = "For nodes that never become masters, as on web servers. They get no admin token.",
+    };
+
+    private readonly Option<bool> _gateway = new("--gateway")
+    {
+        Description = "For gateways. They get a gateway's key instead of the cluster key, and no admin token.",
+    };
+
+    public JoinFileCommand(SharedOptions shared)
+        : base(
+            "join-file",
+            "Print what another machine needs to join this cluster. It does not expire, and has the secrets.",
+            shared,
+            "diststore join-file | ssh 10.0.0.12 diststore join -",
+            "diststore join-file --gateway | ssh web diststore join -",
+            "diststore join-file --cache-only | ssh web diststore join -"
+        )
+    {
+        AddParameters(_cacheOnly, _gateway);
+    }
+
+    /// <inheritdoc/>
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
+    {
+        MachineRole role = (parsed.GetValue(_cacheOnly), parsed.GetValue(_gateway)) switch
+        {
+            (true, true) => throw new UsageException("--cache-only and --gateway cannot be combined"),
+            (true, false) => MachineRole.CacheOnly,
+            (false, true) => MachineRole.Gateway,
+            _ => MachineRole.Node,
+        };
+        SettingsFolder folder = Shared.FolderOf(parsed);
+        ServerSettings settings = folder.ReadSettingsOfNode();
+        RequireCarriable(settings);
+
+        // The server's program also validates the tokens. So a file that was edited wrongly does not spread.
+        string gatewayKey = await new Daemon(Terminal).RunAsync(
+            ["--config", settings.Path, "--gateway-key", GatewayKeyName],
+            cancellationToken
+        );
+        var file = new JoinFile(
+            role,
+            settings.Join,
+            role == MachineRole.Gateway ? gatewayKey : SettingsFolder.ReadText(folder.KeyPath).Trim(),
+            SettingsFolder.ReadText(folder.TokensPath),
+            role == MachineRole.Node ? SharedOptions.ReadSecret(folder.AdminTokenPath) : null,
+            settings.PortOf("Redis:Port", JoinFile.DefaultRedisPort),
+            settings.PortOf("Redis:LocalCachePort", JoinFile.DefaultRedisLocalCachePort)
+        );
+        await Terminal.Text.WriteLineAsync(file.ToLine());
+        return ExitCode.Success;
+    }
+
+    // Throws if a machine could not join with what the file carries.
+    private static void RequireCarriable(ServerSettings settings)
+    {
+        if (settings.Join is [] or [ServerSettings.Loopback])
+        {
+            throw new UsageException(
+                "this node was set up for this machine alone, so others cannot join it. "
+                    + "First run 'diststore init' with the addresses of one, three or five machines, this one included"
+            );
+        }
+
+        if (!JoinFile.IsValidList(settings.Join))
+        {
+            throw new UsageException(
+                $"a join file has only IPv4 addresses without ports, but Cluster:Join in {settings.Path} has others. "
+                    + "Copy the settings and the secrets by hand"
+            );
+        }
+
+        settings.Require("Cluster:Id", "diststore", isDefault: true);
+        settings.Require("Cluster:Port", $"{ServerSettings.VoterPort}", isDefault: true);
+        settings.Require("Silo:GatewayPort", $"{ServerSettings.GatewayPort}", isDefault: true);
+    }
+}

@@ -1,0 +1,145 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Diststore.Cli.Invocation;
+
+namespace Diststore.Cli.Setup;
+
+/// <summary>The job of a machine.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<MachineRole>))]
+internal enum MachineRole
+{
+    /// <summary>A node that can become a master. Only such a machine has the admin token.</summary>
+    [JsonStringEnumMemberName("node")]
+    Node,
+
+    /// <summary>A node that never becomes a master.</summary>
+    [JsonStringEnumMemberName("cache-only")]
+    CacheOnly,
+
+    /// <summary>A gateway.</summary>
+    [JsonStringEnumMemberName("gateway")]
+    Gateway,
+}
+
+/// <summary>Everything that a machine needs to join a cluster. It is as secret as the cluster key.</summary>
+/// <param name="Role">The role of the machine that joins.</param>
+/// <param name="Join">The IPv4 addresses of <c>Cluster:Join</c>.</param>
+/// <param name="ClusterKey">The cluster key, or for a gateway the key that is derived from it.</param>
+/// <param name="Tokens">The text of the file of access tokens.</param>
+/// <param name="AdminToken">An access token with the role admin; null unless the role is that of a node.</param>
+/// <param name="RedisPort">The setting <c>Redis:Port</c>.</param>
+/// <param name="RedisLocalCachePort">The setting <c>Redis:LocalCachePort</c>.</param>
+internal sealed record JoinFile(
+    MachineRole Role,
+    string[] Join,
+    string ClusterKey,
+    string Tokens,
+    string? AdminToken,
+    int RedisPort,
+    int RedisLocalCachePort
+)
+{
+    /// <summary>The maximum length of the file. Most of it is for the tokens, which have at most 200 KiB.</summary>
+    public const int MaxBytes = 1024 * 1024;
+
+    public const int DefaultRedisPort = 6379;
+    public const int DefaultRedisLocalCachePort = 6380;
+
+    private const int CurrentVersion = 1;
+    private const int SecretLength = 43; // 256 bits
+    private const string SecretCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+
+    /// <summary>The version of the file's format.</summary>
+    [JsonPropertyOrder(-1)]
+    public int Version { get; init; }
+
+    /// <summary>
+    /// The SHA-256 of the file without this member. Otherwise a changed character in a secret would go unnoticed.
+    /// </summary>
+    public string? Checksum { get; init; }
+
+    /// <summary>Returns the file of a new cluster, with new secrets.</summary>
+    public static JoinFile ForNewCluster(string[] addresses)
+    {
+        string adminToken = NewSecret();
+        string tokens = TokenList.Empty.Add(name: "admin", role: "admin", adminToken, prefix: null).Text;
+        return new JoinFile(
+            MachineRole.Node,
+            addresses,
+            NewSecret(),
+            tokens,
+            adminToken,
+            DefaultRedisPort,
+            DefaultRedisLocalCachePort
+        );
+    }
+
+    /// <summary>Returns a random key or token that needs no escaping in a URL or a shell.</summary>
+    public static string NewSecret() => RandomNumberGenerator.GetString(SecretCharacters, SecretLength);
+
+    /// <summary>Returns whether a text is an IPv4 address in its usual form, with four numbers.</summary>
+    public static bool IsAddress(string text) =>
+        IPAddress.TryParse(text, out IPAddress? address)
+        && address.AddressFamily == AddressFamily.InterNetwork
+        && address.ToString() == text;
+
+    /// <summary>Returns whether a list has one, three or five different addresses.</summary>
+    public static bool IsValidList(string[] addresses) =>
+        addresses.Length is 1 or 3 or 5 && addresses.Distinct().Count(IsAddress) == addresses.Length;
+
+    /// <summary>Reads a file. No error quotes its content.</summary>
+    /// <exception cref="UsageException">The file is damaged, or has another version.</exception>
+    public static JoinFile Parse(string text)
+    {
+        const string Advice = "Nothing was changed. Make a new one with 'diststore join-file' on a node of the cluster";
+        if (string.IsNullOrWhiteSpace(text))
+        {
+            throw new UsageException($"the join file is empty. {Advice}");
+        }
+
+        try
+        {
+            int version = CliJson.Parse<JoinFileVersion>(text).Version;
+            if (version != CurrentVersion)
+            {
+                throw new UsageException(
+                    $"the join file has the version {version}, but this release reads only {CurrentVersion}. "
+                        + "Install the release that the cluster runs"
+                );
+            }
+
+            JoinFile file = CliJson.Parse<JoinFile>(text);
+            if (file.Checksum == file.WithChecksum().Checksum && IsValidList(file.Join))
+            {
+                return file;
+            }
+        }
+        catch (JsonException)
+        {
+            // The exception's message can quote a secret.
+            throw new UsageException($"this is not a join file, or it was cut short. {Advice}");
+        }
+
+        throw new UsageException($"the join file is damaged, or was edited. {Advice}");
+    }
+
+    /// <summary>Returns the file as one line of JSON.</summary>
+    public string ToLine() => CliJson.Line(WithChecksum());
+
+    /// <summary>Leaves out the secrets, which a record would print.</summary>
+    public override string ToString() => nameof(JoinFile);
+
+    private JoinFile WithChecksum()
+    {
+        JoinFile bare = this with { Version = CurrentVersion, Checksum = null };
+        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(CliJson.Line(bare)));
+        return bare with { Checksum = Convert.ToHexStringLower(hash) };
+    }
+}
+
+/// <summary>The only member that the join files of all releases have.</summary>
+internal sealed record JoinFileVersion(int Version);

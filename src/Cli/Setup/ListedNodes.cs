@@ -1,0 +1,75 @@
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+
+namespace Diststore.Cli.Setup;
+
+/// <summary>The result of trying this machine's key at each of the other nodes of <c>Cluster:Join</c>.</summary>
+internal sealed class ListedNodes
+{
+    // The words that the servers print for --probe. The fourth is "silent".
+    private const string Answers = "answers";
+    private const string Refused = "refused";
+    private const string OtherKey = "other-key";
+
+    private readonly (string Host, string Port, string Result)[] _nodes;
+
+    private ListedNodes((string Host, string Port, string Result)[] nodes) => _nodes = nodes;
+
+    /// <summary>True if a node has accepted the key.</summary>
+    public bool IsAnyAnswering => _nodes.Any(static node => node.Result == Answers);
+
+    /// <summary>The nodes that have not accepted the key, for whatever reason.</summary>
+    public string[] Missing => HostsWith(static result => result != Answers);
+
+    /// <summary>
+    /// The nodes that have another key. Empty if any node has accepted this machine's key, because the fault is then
+    /// theirs.
+    /// </summary>
+    public string[] OfAnotherCluster => IsAnyAnswering ? [] : HostsWith(static result => result == OtherKey);
+
+    /// <summary>A line for each node, for the operator.</summary>
+    public IEnumerable<string> Lines => _nodes.Select(static node => $"{node.Host}  {Explain(node.Result, node.Port)}");
+
+    /// <summary>Runs the server's program, which also validates the settings and the secrets.</summary>
+    /// <param name="terminal">Provides the environment.</param>
+    /// <param name="settings">The settings.</param>
+    /// <param name="file">The file that has these settings now.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <exception cref="CommandFailedException">The settings are invalid.</exception>
+    public static async Task<ListedNodes> ProbeAsync(
+        Terminal terminal,
+        ServerSettings settings,
+        string file,
+        CancellationToken cancellationToken
+    )
+    {
+        var program = new ExternalProgram(terminal, settings.Program);
+        string output = await program.RunAsync(["--config", file, "--probe"], cancellationToken, ExitCode.Usage);
+        var nodes = new List<(string Host, string Port, string Result)>();
+        foreach (string line in output.Split('\n', StringSplitOptions.TrimEntries))
+        {
+            // A line has the form "host:port result". A gateway's address is never that of a listed node.
+            if (
+                line.Split(':', ' ') is [var host, var port, var result]
+                && (settings.IsGateway || host != settings.Address)
+            )
+            {
+                nodes.Add((host, port, result));
+            }
+        }
+
+        return new ListedNodes([.. nodes]);
+    }
+
+    private static string Explain(string result, string port) =>
+        result switch
+        {
+            Answers => "answers",
+            Refused => $"refused: no node is ready there yet, or a firewall rejects the TCP port {port}",
+            OtherKey => "has another cluster key",
+            _ => $"silent: the machine is off, or a firewall blocks the TCP port {port}",
+        };
+
+    private string[] HostsWith(Func<string, bool> hasResult) =>
+        [.. _nodes.Where(node => hasResult(node.Result)).Select(static node => node.Host)];
+}

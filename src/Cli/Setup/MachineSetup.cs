@@ -1,0 +1,148 @@
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+using Diststore.Cli.Transfer;
+
+namespace Diststore.Cli.Setup;
+
+/// <summary>
+/// Writes the secrets and the settings of this machine, for <c>init</c> and <c>join</c>. The settings come last, and
+/// a machine without them starts nothing. So a command that was killed can be repeated. No step deletes data. The
+/// caller holds the <see cref="SettingsFolder.Lock"/>.
+/// </summary>
+internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
+{
+    /// <summary>Returns the advice for a machine that has the key of another cluster.</summary>
+    public static string HowToStartOver(ServerSettings settings, SettingsFolder folder)
+    {
+        string data = settings.IsGateway ? "" : $" and the node's data in {settings.Text["Data:Path"] ?? "./data"}";
+        return $"To start over on this machine, stop {settings.Program}, delete {settings.Path}{data}, and join again";
+    }
+
+    /// <summary>Sets up a machine that has no settings. Overwrites the secrets of an attempt that did not end.</summary>
+    public async Task CreateAsync(ServerSettings settings, JoinFile file, CancellationToken cancellationToken)
+    {
+        if (folder.HasData)
+        {
+            throw new UsageException(
+                $"{folder.DataPath} has data, but this machine has no settings. Nothing was changed. "
+                    + $"Bring back {folder.SettingsPath(isGateway: false)} and the secrets, or move the data away"
+            );
+        }
+
+        LocalNetwork.RequireFreePorts(settings, includesLoopback: !ServerSettings.IsLoopback(settings.Address));
+        await folder.WriteSecretAsync(folder.KeyPath, file.ClusterKey);
+        await WriteTokensAsync(file);
+        await using AtomicFile pending = await SettingsFolder.WriteSettingsAsync(settings);
+        ListedNodes nodes = await ListedNodes.ProbeAsync(terminal, settings, pending.Content.Name, cancellationToken);
+        if (nodes.OfAnotherCluster is [_, ..] others)
+        {
+            throw new CommandFailedException(
+                ExitCode.Refused,
+                $"the cluster at {string.Join(" and ", others)} has another key, so this machine was not set up. "
+                    + "To join that cluster, run 'diststore join-file' there, and give its output to 'diststore join'"
+            );
+        }
+
+        pending.Complete(overwrite: false);
+    }
+
+    /// <summary>Throws unless a join file has the role and the key of this machine.</summary>
+    public void RequireSameCluster(ServerSettings settings, JoinFile file)
+    {
+        folder.RequireSecretsHere(settings);
+        if (settings.Role != file.Role)
+        {
+            string command = settings.Role switch
+            {
+                MachineRole.Gateway => "diststore join-file --gateway",
+                MachineRole.CacheOnly => "diststore join-file --cache-only",
+                _ => "diststore join-file",
+            };
+            throw new UsageException(
+                "this machine has another role than the join file. Nothing was changed. "
+                    + $"It needs the output of '{command}'. {HowToStartOver(settings, folder)}"
+            );
+        }
+
+        if (SettingsFolder.ReadText(folder.KeyPath).Trim() != file.ClusterKey)
+        {
+            throw new UsageException(
+                "this machine has another cluster key than the join file. Nothing was changed. "
+                    + $"Use a new join file of its own cluster. {HowToStartOver(settings, folder)}"
+            );
+        }
+    }
+
+    /// <summary>Returns the changes that <see cref="UpdateAsync"/> would make, as lines for the operator.</summary>
+    public List<string> DescribeUpdate(ServerSettings settings, JoinFile file)
+    {
+        ListedToken[] before = new TokenList(ReadOrEmpty(folder.TokensPath)).Tokens;
+        ListedToken[] after = new TokenList(file.Tokens).Tokens;
+        List<string> changes =
+        [
+            .. after.Except(before).Select(static token => $"added the token {token}"),
+            .. before.Except(after).Select(static token => $"removed the token {token}"),
+            .. file.Join.Except(settings.Join).Select(static address => $"added the address {address}"),
+            .. settings.Join.Except(file.Join).Select(static address => $"removed the address {address}"),
+        ];
+        if (file.AdminToken is not null && file.AdminToken != ReadOrEmpty(folder.AdminTokenPath).Trim())
+        {
+            changes.Add("replaced the admin token");
+        }
+
+        return changes;
+    }
+
+    /// <summary>Replaces the tokens, the admin token and the addresses with those of a join file.</summary>
+    public async Task UpdateAsync(ServerSettings settings, JoinFile file, CancellationToken cancellationToken)
+    {
+        await WriteTokensAsync(file);
+        if (!settings.Join.SequenceEqual(file.Join))
+        {
+            ServerSettings changed = settings.With("Cluster:Join", string.Join(',', file.Join));
+            await ReplaceAsync(changed, stopsService: false, cancellationToken);
+        }
+    }
+
+    /// <summary>Validates changed settings, and puts them in place.</summary>
+    /// <param name="settings">The new settings.</param>
+    /// <param name="stopsService">
+    /// True to stop the service first. With the opposite order, a repeat after a kill could not tell that the running
+    /// server still has the former settings.
+    /// </param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task ReplaceAsync(ServerSettings settings, bool stopsService, CancellationToken cancellationToken)
+    {
+        await using AtomicFile pending = await SettingsFolder.WriteSettingsAsync(settings);
+        if (folder.IsPackaged)
+        {
+            // The service may be able to read a file that was written by hand only through its owner or group.
+            string[] arguments = [$"--reference={settings.Path}", pending.Content.Name];
+            await new ExternalProgram(terminal, "chown").RunAsync(arguments, cancellationToken);
+        }
+
+        var program = new ExternalProgram(terminal, settings.Program);
+        await program.RunAsync(["--config", pending.Content.Name, "--where"], cancellationToken, ExitCode.Usage);
+        if (stopsService && folder.IsPackaged)
+        {
+            await new PackagedService(terminal, settings.Program).StopAsync(cancellationToken);
+        }
+
+        pending.Complete(overwrite: true);
+    }
+
+    private static string ReadOrEmpty(string file) => File.Exists(file) ? SettingsFolder.ReadText(file) : "";
+
+    private async Task WriteTokensAsync(JoinFile file)
+    {
+        await folder.WriteSecretAsync(folder.TokensPath, file.Tokens);
+        if (file.AdminToken is null)
+        {
+            File.Delete(folder.AdminTokenPath);
+        }
+        else
+        {
+            await folder.WriteSecretAsync(folder.AdminTokenPath, file.AdminToken);
+        }
+    }
+}

@@ -1,0 +1,86 @@
+using System.Globalization;
+using System.Net;
+using Diststore.Cli.Invocation;
+
+namespace Diststore.Cli.Setup;
+
+/// <summary>The settings of this machine's node or gateway, as far as the command line needs them.</summary>
+/// <param name="Path">The settings file.</param>
+/// <param name="IsGateway">True for the settings of a gateway.</param>
+/// <param name="Text">The content of the file.</param>
+internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText Text)
+{
+    public const string Loopback = "127.0.0.1";
+
+    // The defaults of the ports inside the cluster. A join file does not carry other values.
+    public const int SiloPort = 11111;
+    public const int VoterPort = 12111;
+    public const int GatewayPort = 30000;
+
+    public MachineRole Role
+    {
+        get
+        {
+            if (IsGateway)
+            {
+                return MachineRole.Gateway;
+            }
+
+            return IsOff("Masters:Eligible") ? MachineRole.CacheOnly : MachineRole.Node;
+        }
+    }
+
+    /// <summary>The name of the server's program, and of its service.</summary>
+    public string Program => IsGateway ? "diststore-gateway" : "diststored";
+
+    public string Address => Text["Node:Address"] ?? Loopback;
+
+    /// <summary>The entries of <c>Cluster:Join</c>.</summary>
+    public string[] Join =>
+        Text["Cluster:Join"]?.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) ?? [];
+
+    /// <summary>The hosts of <c>Cluster:Join</c> other than this machine.</summary>
+    public string[] OtherHosts => [.. Join.Select(static entry => entry.Split(':')[0]).Except([Address])];
+
+    public int HttpPort => PortOf("Http:Port", DefaultHttpPort(IsGateway));
+
+    /// <summary>The URL of this machine's server.</summary>
+    public string Url => UrlAt(Address is "0.0.0.0" or "::" ? Loopback : Address);
+
+    /// <summary>The URL of this machine's server and then, for a node, those of the listed nodes.</summary>
+    public string[] Urls => IsGateway ? [Url] : [Url, .. OtherHosts.Select(UrlAt)];
+
+    public static int DefaultHttpPort(bool isGateway) => isGateway ? 8080 : 8181;
+
+    public static bool IsLoopback(string address) => IPAddress.IsLoopback(IPAddress.Parse(address));
+
+    public bool IsOff(string name) => string.Equals(Text[name], "false", StringComparison.OrdinalIgnoreCase);
+
+    public int PortOf(string name, int defaultPort = 0) =>
+        int.TryParse(Text[name], CultureInfo.InvariantCulture, out int port) ? port : defaultPort;
+
+    public ServerSettings With(string name, string value) => this with { Text = Text.With(name, value) };
+
+    /// <summary>Throws unless a setting has the value that <c>init</c> and <c>join</c> would give it.</summary>
+    /// <param name="name">The name of the setting.</param>
+    /// <param name="value">The expected value.</param>
+    /// <param name="isDefault">True if the setting may be left out.</param>
+    public void Require(string name, string value, bool isDefault = false)
+    {
+        if (Text[name] != value && !(isDefault && Text[name] is null))
+        {
+            throw new UsageException(
+                $"this command needs {name} to be {value}, but {Path} says otherwise. Nothing was changed. "
+                    + "Change that setting, or go on managing the files by hand"
+            );
+        }
+    }
+
+    private string UrlAt(string host)
+    {
+        UriBuilder url = IsOff("Http:Enabled")
+            ? new UriBuilder("https", host, PortOf("Https:Port", IsGateway ? 8443 : 8444))
+            : new UriBuilder("http", host, HttpPort);
+        return url.ToString().TrimEnd('/');
+    }
+}

@@ -1,0 +1,178 @@
+using System.Diagnostics;
+using Diststore.Cli.Commands;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+
+namespace Diststore.Cli.Setup;
+
+/// <summary>
+/// The second half of <c>init</c> and <c>join</c>: starts this machine's server, waits until it is ready, and completes
+/// the voters. Each step can be repeated.
+/// </summary>
+/// <param name="terminal">Receives the progress on standard error.</param>
+/// <param name="folder">The folder of the settings.</param>
+/// <param name="settings">The settings, which are in place.</param>
+/// <param name="timeout">The time limit of each wait for the server.</param>
+internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, ServerSettings settings, TimeSpan timeout)
+{
+    private const int MaxVoterChanges = 5;
+    private const int MaxResponseBytes = 64 * 1024;
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly PackagedService _service = new(terminal, settings.Program);
+
+    /// <summary>Returns the last sentences for the operator. Never waits for a machine that has not joined.</summary>
+    public async Task<string> RunAsync(CancellationToken cancellationToken)
+    {
+        if (folder.IsPackaged)
+        {
+            await _service.EnableAndStartAsync(cancellationToken);
+        }
+        else if (!(await AskAsync(cancellationToken)).Answers)
+        {
+            string program = SettingsFolder.Quote(new ExternalProgram(terminal, settings.Program).Find());
+            return "The settings are in place. Start the server with the command below. "
+                + "Then repeat this command, which checks the server and completes the voters.\n"
+                + $"{program} --config {SettingsFolder.Quote(settings.Path)}";
+        }
+
+        // The own server answers before the others are asked. So of two machines that join at the same time, at least
+        // one finds the other, and completes the voters.
+        await WaitAsync(static health => health.Answers, cancellationToken);
+        ListedNodes nodes = await ListedNodes.ProbeAsync(terminal, settings, settings.Path, cancellationToken);
+        foreach (string line in nodes.Lines)
+        {
+            await terminal.Error.WriteLineAsync(line);
+        }
+
+        if (nodes.OfAnotherCluster is [_, ..] others)
+        {
+            throw new CommandFailedException(
+                ExitCode.Refused,
+                $"this machine has another cluster key than {string.Join(" and ", others)}. Decide which cluster you "
+                    + $"want to keep. {MachineSetup.HowToStartOver(settings, folder)}"
+            );
+        }
+
+        // A gateway needs only one node.
+        if (nodes.Missing is [var first, ..] missing && !(settings.IsGateway && nodes.IsAnyAnswering))
+        {
+            return $"{settings.Program} runs. The cluster waits for {string.Join(" and ", missing)}. "
+                + "To add a machine that has not joined yet, run on a node: "
+                + $"diststore join-file | ssh {first} diststore join -";
+        }
+
+        await WaitAsync(static health => health.IsReady, cancellationToken);
+        if (!settings.IsGateway && settings.Join.Contains(settings.Address))
+        {
+            await CompleteVotersAsync(cancellationToken);
+        }
+
+        int redisPort = settings.PortOf("Redis:Port");
+        string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.Address}:{redisPort}";
+        return $"{settings.Program} is ready at {settings.Url}{redis}.";
+    }
+
+    // If the cluster has grown, adds the listed nodes to the voters, in one change. Another machine may do the same at
+    // this moment, and a change that has timed out may still be done. So each attempt reads the voters again.
+    private async Task CompleteVotersAsync(CancellationToken cancellationToken)
+    {
+        var daemon = new Daemon(terminal);
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                string shown = await daemon.RunAsync(
+                    ["--config", settings.Path, "--voters", "show"],
+                    cancellationToken
+                );
+                string[] voters =
+                [
+                    .. CliJson
+                        .Parse<VoterList>(shown)
+                        .Voters.Where(static voter => voter.Role != "none")
+                        .Select(static voter => voter.Address.Split(':')[0]),
+                ];
+                if (voters.Except(settings.Join).Any())
+                {
+                    await terminal.Error.WriteLineAsync(
+                        $"The voters are {string.Join(", ", voters)}, which differs from the list. "
+                            + "To change them, see: diststore voters --help"
+                    );
+                }
+                else if (string.Join(' ', settings.Join.Except(voters)) is { Length: > 0 } added)
+                {
+                    await daemon.RunAsync(["--config", settings.Path, "--voters", $"add {added}"], cancellationToken);
+                    await terminal.Error.WriteLineAsync($"The voters are now {string.Join(", ", settings.Join)}.");
+                }
+
+                return;
+            }
+            catch (CommandFailedException exception) when (attempt < MaxVoterChanges)
+            {
+                terminal.Report($"reading the voters again: {exception.Message}");
+            }
+        }
+    }
+
+    private async Task WaitAsync(Func<ServerHealth, bool> isReached, CancellationToken cancellationToken)
+    {
+        long began = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            ServerHealth health = await AskAsync(cancellationToken);
+            if (isReached(health))
+            {
+                return;
+            }
+
+            if (Stopwatch.GetElapsedTime(began) >= timeout)
+            {
+                throw new CommandFailedException(ExitCode.Unavailable, DescribeTimeout(health));
+            }
+
+            await Task.Delay(PollInterval, TimeProvider.System, cancellationToken);
+        }
+    }
+
+    private string DescribeTimeout(ServerHealth health)
+    {
+        string text = $"{settings.Program} is not ready after {timeout.TotalSeconds} s: {health.Reason.TrimEnd('.')}. ";
+        if (health.Answers)
+        {
+            text += settings.IsGateway
+                ? $"Check that it may reach the TCP port {ServerSettings.GatewayPort} of all nodes. "
+                : "Check that the firewalls let all nodes reach each other, in both directions, on the TCP ports "
+                    + $"{ServerSettings.SiloPort} and {ServerSettings.VoterPort} and the UDP port {ServerSettings.SiloPort}. ";
+        }
+
+        string log = folder.IsPackaged ? $"'{_service.LogCommand}'" : "its output";
+        return $"{text}See {log}, and then repeat this command";
+    }
+
+    private async Task<ServerHealth> AskAsync(CancellationToken cancellationToken)
+    {
+        using var handler = new SocketsHttpHandler { UseProxy = false };
+        using var http = new HttpClient(handler)
+        {
+            Timeout = RequestTimeout,
+            MaxResponseContentBufferSize = MaxResponseBytes,
+        };
+        try
+        {
+            using HttpResponseMessage response = await http.GetAsync($"{settings.Url}/health/ready", cancellationToken);
+            string reason = await response.Content.ReadAsStringAsync(cancellationToken);
+            return new ServerHealth(Answers: true, response.IsSuccessStatusCode, reason.Trim());
+        }
+        catch (Exception exception)
+            when (exception is HttpRequestException or OperationCanceledException
+                && !cancellationToken.IsCancellationRequested
+            )
+        {
+            return new ServerHealth(Answers: false, IsReady: false, exception.Message);
+        }
+    }
+
+    private sealed record ServerHealth(bool Answers, bool IsReady, string Reason);
+}

@@ -1,0 +1,189 @@
+using System.Text;
+using System.Text.Json;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
+
+namespace Diststore.Cli.Setup;
+
+/// <summary>The folder with this machine's settings and secrets: that of the package, or that of --directory.</summary>
+/// <param name="path">The folder, or null for that of the package.</param>
+internal sealed class SettingsFolder(string? path)
+{
+    public const string PackagedPath = "/etc/diststore";
+
+    private const int MaxFileBytes = 1024 * 1024;
+    private const UnixFileMode ForOwner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+
+    private readonly string _path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path ?? PackagedPath));
+
+    /// <summary>True for the folder of the Debian package, whose service runs the server.</summary>
+    public bool IsPackaged => _path == PackagedPath;
+
+    public string DataPath => IsPackaged ? "/var/lib/diststore" : Path.Combine(_path, "data");
+
+    public string KeyPath => Path.Combine(SecretsPath, "cluster-key");
+
+    public string TokensPath => Path.Combine(SecretsPath, "tokens");
+
+    public string AdminTokenPath => Path.Combine(SecretsPath, "admin-token");
+
+    /// <summary>The words that make a printed command use this folder.</summary>
+    public string Option => IsPackaged ? "" : $" --directory {Quote(_path)}";
+
+    /// <summary>True if the data folder has any content. The root of a file system always has lost+found.</summary>
+    public bool HasData =>
+        Directory.Exists(DataPath)
+        && Directory.EnumerateFileSystemEntries(DataPath).Any(static entry => Path.GetFileName(entry) != "lost+found");
+
+    private string SecretsPath => Path.Combine(_path, "secrets");
+
+    /// <summary>Returns a path as one word of a shell.</summary>
+    public static string Quote(string word) =>
+        word.All(static c => char.IsAsciiLetterOrDigit(c) || "/._-".Contains(c))
+            ? word
+            : $"'{word.Replace("'", "'\\''")}'";
+
+    /// <summary>Returns the text of a small file.</summary>
+    public static string ReadText(string file)
+    {
+        if (new FileInfo(file) is { Exists: true, Length: > MaxFileBytes })
+        {
+            throw new UsageException($"{file} has more than {MaxFileBytes} bytes");
+        }
+
+        return File.ReadAllText(file);
+    }
+
+    public string SettingsPath(bool isGateway) => Path.Combine(_path, isGateway ? "gateway.json" : "diststore.json");
+
+    /// <summary>Returns the settings of the node, or else those of the gateway, or else null.</summary>
+    /// <exception cref="UsageException">The file is not valid JSON.</exception>
+    public ServerSettings? ReadSettings()
+    {
+        bool isGateway = !File.Exists(SettingsPath(isGateway: false));
+        string file = SettingsPath(isGateway);
+        try
+        {
+            return File.Exists(file) ? new ServerSettings(file, isGateway, new SettingsText(ReadText(file))) : null;
+        }
+        catch (JsonException exception)
+        {
+            // The exception's message can quote a secret.
+            throw new UsageException($"{file} is not valid JSON: see line {(exception.LineNumber ?? 0) + 1}");
+        }
+    }
+
+    /// <summary>Returns the settings of a node whose secrets are in this folder, and that has the admin token.</summary>
+    /// <exception cref="UsageException">This machine has no such node.</exception>
+    public ServerSettings ReadSettingsOfNode()
+    {
+        RequireAccess();
+        if (ReadSettings() is not { IsGateway: false } settings || !File.Exists(AdminTokenPath))
+        {
+            throw new UsageException(
+                $"{_path} has no node with an admin token. Run this on a node of the cluster that is not cache-only, "
+                    + "or begin a cluster with 'diststore init'"
+            );
+        }
+
+        RequireSecretsHere(settings);
+        return settings;
+    }
+
+    /// <summary>Throws if the server reads other files than those that the commands change.</summary>
+    public void RequireSecretsHere(ServerSettings settings)
+    {
+        settings.Require("Security:ClusterKeyFile", KeyPath);
+        settings.Require("Security:TokensFile", TokensPath);
+    }
+
+    /// <summary>
+    /// Keeps other commands from changing the folder until the result is disposed, or this process ends. Creates the
+    /// folder if necessary, and deletes the incomplete files of a command that was killed.
+    /// </summary>
+    public IDisposable Lock()
+    {
+        RequireAccess();
+        var options = new FileStreamOptions
+        {
+            Mode = FileMode.OpenOrCreate,
+            Access = FileAccess.Write,
+            Share = FileShare.None,
+        };
+        if (OperatingSystem.IsWindows())
+        {
+            Directory.CreateDirectory(SecretsPath);
+        }
+        else
+        {
+            Directory.CreateDirectory(SecretsPath, ForOwner | UnixFileMode.UserExecute);
+            options.UnixCreateMode = ForOwner;
+        }
+
+        string lockPath = Path.Combine(SecretsPath, "lock");
+        FileStream locked;
+        try
+        {
+            locked = new FileStream(lockPath, options);
+        }
+        catch (IOException exception) when (File.Exists(lockPath))
+        {
+            throw new CommandFailedException(
+                ExitCode.File,
+                $"cannot lock {_path}. If another command is changing it, try again when that one has ended: "
+                    + exception.Message,
+                exception
+            );
+        }
+
+        string[] files = [KeyPath, TokensPath, AdminTokenPath, SettingsPath(false), SettingsPath(true)];
+        Array.ForEach(files, AtomicFile.DeleteIncomplete);
+        return locked;
+    }
+
+    /// <summary>Replaces a file of secrets. The service may read it, unless it is the admin token.</summary>
+    public async Task WriteSecretAsync(string file, string text)
+    {
+        // The package's folder passes the group of the service on to new files.
+        bool isForService = IsPackaged && file != AdminTokenPath;
+        UnixFileMode mode = isForService ? ForOwner | UnixFileMode.GroupRead : ForOwner;
+        await using AtomicFile written = await WriteAsync(file, $"{text.TrimEnd('\n')}\n", mode);
+        written.Complete(overwrite: true);
+    }
+
+    /// <summary>Writes settings to an incomplete file, which the caller checks and completes.</summary>
+    public static Task<AtomicFile> WriteSettingsAsync(ServerSettings settings)
+    {
+        // A file that was written by hand can have secrets, so it keeps its mode.
+        UnixFileMode mode = ForOwner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
+        if (!OperatingSystem.IsWindows() && File.Exists(settings.Path))
+        {
+            mode = File.GetUnixFileMode(settings.Path);
+        }
+
+        return WriteAsync(settings.Path, settings.Text.Text, mode);
+    }
+
+    private static async Task<AtomicFile> WriteAsync(string file, string text, UnixFileMode mode)
+    {
+        var written = new AtomicFile(file);
+        if (!OperatingSystem.IsWindows())
+        {
+            File.SetUnixFileMode(written.Content.SafeFileHandle, mode);
+        }
+
+        await written.Content.WriteAsync(Encoding.UTF8.GetBytes(text));
+        return written;
+    }
+
+    private void RequireAccess()
+    {
+        if (IsPackaged && !(Environment.IsPrivilegedProcess && Directory.Exists(SecretsPath)))
+        {
+            throw new CommandFailedException(
+                ExitCode.File,
+                "this command needs root and the Debian package. Without them, name a folder with --directory"
+            );
+        }
+    }
+}

@@ -1,0 +1,276 @@
+using System.CommandLine;
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Setup;
+using Diststore.Server.Access;
+using Diststore.Tests.Common;
+
+namespace Diststore.Client.Tests.Cli;
+
+/// <summary>The commands init, join, join-file and token, with folders as machines and a fake server.</summary>
+public sealed class SetupCommandTests : IDisposable
+{
+    // The ports between nodes are fixed, so these tests have addresses of their own.
+    private const string A = "127.3.1.1";
+    private const string B = "127.3.1.2";
+    private const string C = "127.3.1.3";
+
+    private readonly TempDirectory _machines = new();
+    private FakeDaemon? _daemon;
+
+    private FakeDaemon Daemon
+    {
+        get
+        {
+            Needs.Linux("all of 127.0.0.0/8");
+            return _daemon ??= new FakeDaemon();
+        }
+    }
+
+    public void Dispose()
+    {
+        _daemon?.Dispose();
+        _machines.Dispose();
+    }
+
+    [SkippableFact]
+    public async Task Each_role_gets_only_its_secrets_and_no_other_user_can_read_them()
+    {
+        await InitAsync();
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        await SucceedAsync("small", await JoinFileAsync("--cache-only"), "join", "-", "--address", "127.3.1.4");
+        await SucceedAsync("web", await JoinFileAsync("--gateway"), "join", "-", "--address", "127.3.1.5");
+
+        string key = Read("a", "secrets/cluster-key").Trim();
+        string admin = Read("a", "secrets/admin-token").Trim();
+        Assert.Equal(admin, Read("b", "secrets/admin-token").Trim());
+        Assert.Contains(FilesOf("small").Values, text => text.Contains(key, StringComparison.Ordinal));
+        Assert.DoesNotContain(FilesOf("small").Values, text => text.Contains(admin, StringComparison.Ordinal));
+        Assert.DoesNotContain(FilesOf("web").Values, text => text.Contains(admin, StringComparison.Ordinal));
+        Assert.DoesNotContain(FilesOf("web").Values, text => text.Contains(key, StringComparison.Ordinal));
+        Assert.Equal(MachineRole.CacheOnly, new SettingsFolder(PathOf("small")).ReadSettings()!.Role);
+        Assert.All(Directory.GetFiles(PathOf("b", "secrets")), static file =>
+            Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(file))
+        );
+        Assert.DoesNotContain(key, string.Concat(Daemon.Asked), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_join_file_with_any_changed_or_missing_character_is_refused_without_being_quoted()
+    {
+        JoinFile file = JoinFile.ForNewCluster([A, B, C]);
+        string line = file.ToLine();
+        Assert.Equal(file.ClusterKey, JoinFile.Parse($"{line}\r\n").ClusterKey);
+        for (int i = 0; i < line.Length; i++)
+        {
+            char other = line[i] == '2' ? '3' : '2';
+            foreach (string damaged in (string[])[line[..i], $"{line[..i]}{other}{line[(i + 1)..]}"])
+            {
+                string message = Assert.Throws<UsageException>(() => JoinFile.Parse(damaged)).Message;
+                Assert.Matches("Make a new one with 'diststore join-file'|Install the release", message);
+                Assert.DoesNotContain(file.ClusterKey[..8], message, StringComparison.Ordinal);
+            }
+        }
+    }
+
+    [SkippableFact]
+    public async Task A_join_file_as_the_argument_is_not_quoted_and_an_endless_one_is_refused()
+    {
+        string line = JoinFile.ForNewCluster([A, B, C]).ToLine();
+        CliRun run = await RunAsync("b", "", "join", line);
+        Assert.Equal("diststore: the join file does not exist; name a file, or - for standard input\n", run.Error);
+        await FailAsync("b", "", "this is not a join file", "join", "/dev/zero");
+    }
+
+    [SkippableFact]
+    public async Task A_taken_port_is_named_with_its_option_before_anything_is_written()
+    {
+        Needs.Linux("all of 127.0.0.0/8");
+        using var redis = new TcpListener(IPAddress.Parse(A), 6379);
+        redis.Start();
+        await FailAsync("a", "", "port 6379 of 127.3.1.1.*another port with --redis-port$", "init", A);
+        await SucceedAsync("a", "", "init", A, "--redis-port", "6390");
+        Assert.Equal(6390, JoinFile.Parse(await JoinFileAsync()).RedisPort);
+    }
+
+    [SkippableFact]
+    public async Task A_machine_refuses_another_key_another_role_and_other_options()
+    {
+        await InitAsync();
+        string other = JoinFile.ForNewCluster([A, B, C]).ToLine();
+        await FailAsync("a", other, "another cluster key.*To start over", "join", "-");
+        await FailAsync("a", other, "another cluster key", "join", "-", "--update");
+        await FailAsync("a", await JoinFileAsync("--cache-only"), "output of 'diststore join-file'", "join", "-");
+        await FailAsync("a", await JoinFileAsync(), "Edit Redis:Port", "join", "-", "--redis-port", "1");
+        await FailAsync("a", "", "lacks this machine's address", "init", B);
+    }
+
+    [SkippableFact]
+    public async Task A_wrong_key_sets_up_nothing_unless_another_node_accepts_it()
+    {
+        await InitAsync();
+        string file = await JoinFileAsync();
+        Daemon.Probes($"{A}:12111 other-key", $"{B}:12111 refused", $"{C}:12111 silent");
+        CliRun run = await RunAsync("b", JoinFile.ForNewCluster([A, B, C]).ToLine(), "join", "-", "--address", B);
+        Assert.Equal(ExitCode.Refused, run.Code);
+        Assert.Empty(Directory.GetFiles(PathOf("b")));
+
+        Daemon.Probes($"{A}:12111 answers", $"{B}:12111 refused", $"{C}:12111 other-key");
+        await SucceedAsync("b", file, "join", "-", "--address", B);
+        Assert.Equal(Read("a", "secrets/cluster-key"), Read("b", "secrets/cluster-key"));
+    }
+
+    [SkippableFact]
+    public async Task Data_without_settings_is_refused_and_so_is_a_file_that_would_begin_a_twin_cluster()
+    {
+        await SucceedAsync("a", "", "init", A);
+        string file = await JoinFileAsync();
+        await FailAsync("twin", file, "would begin a second cluster", "join", "-");
+
+        Directory.CreateDirectory(PathOf("a", "data"));
+        await File.WriteAllTextAsync(PathOf("a", "data/CURRENT"), "a store");
+        File.Delete(PathOf("a", "diststore.json"));
+        await FailAsync("a", "", "has data, but this machine has no settings", "init", A);
+    }
+
+    [SkippableFact]
+    public async Task A_second_command_cannot_change_a_locked_folder_and_a_later_one_removes_what_a_killed_one_left()
+    {
+        await InitAsync();
+        using (new SettingsFolder(PathOf("a")).Lock())
+        {
+            Assert.Contains("cannot lock", (await RunAsync("a", "", "init")).Error, StringComparison.Ordinal);
+        }
+
+        Dictionary<string, string> before = FilesOf("a");
+        await File.WriteAllTextAsync(PathOf("a", "secrets/cluster-key.abc.partial"), "half a key");
+        await SucceedAsync("a", "", "init");
+        Assert.Equal(before, FilesOf("a"));
+    }
+
+    [SkippableFact]
+    public async Task Only_an_update_changes_tokens_and_addresses_and_it_keeps_all_other_settings()
+    {
+        await SucceedAsync("a", "", "init", A);
+        await SucceedAsync("a", "", "token", "create", "old", "--role", "read");
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        string settings = Read("b", "diststore.json")
+            .Replace("\"Data\": {", "// ö\n\"Data\": { \"MaxBytes\": \"1 GiB\",");
+        await File.WriteAllTextAsync(PathOf("b", "diststore.json"), settings);
+        await SucceedAsync("a", "", "token", "revoke", "old");
+        await SucceedAsync("a", "", "token", "create", "new", "--role", "write");
+        await SucceedAsync("a", "", "init", A, B, C);
+
+        Dictionary<string, string> before = FilesOf("b");
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-");
+        Assert.Equal(before, FilesOf("b"));
+
+        CliRun update = await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--update");
+        Assert.Matches(
+            $"^added the token new .*\nremoved the token old .*\nadded the address {B}\nadded the address {C}\n$",
+            update.Output
+        );
+        Assert.Equal(Read("a", "secrets/tokens"), Read("b", "secrets/tokens"));
+        Assert.Equal(settings.Replace($"\"{A}\"", $"\"{A},{B},{C}\""), Read("b", "diststore.json"));
+    }
+
+    [Theory]
+    [InlineData("""{ "diststore": { "Cluster": { "Join": ["a", /* 2 */ "b"], }, }, }""", "a,b")]
+    [InlineData("""/* ü */ { "Diststore:Cluster:Join": "a" }""", "a")]
+    [InlineData("""{ "Diststore": { "Node": { "Name": "Join" } } }""", null)]
+    [InlineData("{}", null)]
+    public void Settings_that_were_written_by_hand_are_read_and_changed(string json, string? join)
+    {
+        var text = new SettingsText(json);
+        Assert.Equal(join, text["Cluster:Join"]);
+        Assert.Equal("c", text.With("Cluster:Join", "c")["Cluster:Join"]);
+    }
+
+    [SkippableFact]
+    public async Task The_servers_accept_new_tokens_and_the_admin_token_cannot_be_revoked()
+    {
+        await InitAsync();
+        CliRun first = await SucceedAsync("a", "", "token", "create", "shop", "--role", "write", "--prefix", "a b/%");
+        await SucceedAsync("a", "", "token", "create", "shop", "--role", "read");
+        Assert.Contains($"| ssh {C} diststore join --update -", first.Error, StringComparison.Ordinal);
+        Assert.Null(TokenLines.Parse(Read("a", "secrets/tokens"), out List<TokenLine> lines));
+        Assert.Equal([null, "a b/%", null], lines.Select(static line => line.Prefix));
+
+        await FailAsync("a", "", "which commands and upgrades need", "token", "revoke", "admin");
+        await FailAsync("a", "", "name one of these tokens by its id", "token", "revoke", "shop");
+        await FailAsync("a", "", "no token has this name or id. See", "token", "revoke", first.Output.Trim());
+        await SucceedAsync("a", "", "token", "revoke", TokenList.HashOf(first.Output.Trim())[..8]);
+        Assert.Matches(
+            "^admin\tadmin\t.{8}\t\nshop\tread\t.{8}\t\n$",
+            (await SucceedAsync("a", "", "token", "list")).Output
+        );
+
+        await File.AppendAllLinesAsync(PathOf("a", "secrets/tokens"), Enumerable.Repeat("#", TokensFile.MaxLines - 2));
+        await FailAsync("a", "", "at most 1000 lines", "token", "create", "more", "--role", "read");
+    }
+
+    [SkippableFact]
+    public async Task The_admin_token_goes_only_to_the_addresses_of_the_settings()
+    {
+        await SucceedAsync("a", "", "init", A, B, C, "--address", B);
+        DiststoreClientOptions own = OptionsOf(variable: null);
+        Assert.Equal(Read("a", "secrets/admin-token").Trim(), own.Token);
+        Assert.Equal([B, A, C], own.Addresses.Select(static address => address.Host));
+        Assert.Null(OptionsOf(variable: null, "--url", $"http://{B}:8181").Token);
+        Assert.Null(OptionsOf(variable: "http://stranger").Token);
+
+        DiststoreClientOptions OptionsOf(string? variable, params string[] arguments)
+        {
+            using var terminal = new Terminal(Stream.Null, Stream.Null, TextWriter.Null, TextWriter.Null)
+            {
+                Variables = name => name == "DISTSTORE_URL" ? variable : null,
+            };
+            var shared = new SharedOptions(terminal);
+            var command = new RootCommand();
+            shared.AddTo(command);
+            return shared.ClientOptionsOf(command.Parse([.. arguments, "--directory", PathOf("a")]));
+        }
+    }
+
+    private string PathOf(string machine, string file = "") => Path.Combine(_machines.Path, machine, file);
+
+    private string Read(string machine, string file) => File.ReadAllText(PathOf(machine, file));
+
+    // Leaves out the lock, which is empty.
+    private Dictionary<string, string> FilesOf(string machine) =>
+        Directory
+            .GetFiles(Directory.CreateDirectory(PathOf(machine)).FullName, "*", SearchOption.AllDirectories)
+            .Where(static file => new FileInfo(file).Length > 0)
+            .ToDictionary(static file => file, File.ReadAllText);
+
+    private Task<CliRun> InitAsync() => SucceedAsync("a", "", "init", A, B, C, "--address", A);
+
+    private async Task<string> JoinFileAsync(params string[] options) =>
+        (await SucceedAsync("a", "", ["join-file", .. options])).Output;
+
+    private Task<CliRun> RunAsync(string machine, string input, params string[] arguments) =>
+        (Daemon.Around() with { Input = new MemoryStream(Encoding.UTF8.GetBytes(input)) }).RunAsync([
+            .. arguments,
+            "--directory",
+            PathOf(machine),
+        ]);
+
+    private async Task<CliRun> SucceedAsync(string machine, string input, params string[] arguments)
+    {
+        CliRun run = await RunAsync(machine, input, arguments);
+        Assert.True(run.Code == 0, run.Error);
+        return run;
+    }
+
+    // Also checks that the command has changed no file.
+    private async Task FailAsync(string machine, string input, string errorPattern, params string[] arguments)
+    {
+        Dictionary<string, string> before = FilesOf(machine);
+        CliRun run = await RunAsync(machine, input, arguments);
+        Assert.NotEqual(0, run.Code);
+        Assert.Matches(errorPattern, run.Error);
+        Assert.Equal(before, FilesOf(machine));
+    }
+}
