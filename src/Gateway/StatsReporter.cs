@@ -35,7 +35,8 @@ internal sealed partial class StatsReporter(
             [.. AnsweringLinks.Select(static link => link.Name).Distinct().Order(StringComparer.Ordinal)],
             settings.HasTokens,
             [.. settings.CurrentWarnings.Append(nodes.Refusal).OfType<string>()],
-            IsReady: nodes.NotReadyReason is null
+            IsReady: nodes.NotReadyReason is null,
+            settings.TokensDigest
         );
 
     private IEnumerable<NodeLink<INodeGrain>> AnsweringLinks =>

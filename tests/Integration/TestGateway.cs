@@ -38,7 +38,7 @@ internal sealed class TestGateway : IAsyncDisposable
     private IReadOnlyList<NodeLink<INodeGrain>> Links => _app.Services.GetRequiredService<NodePool<INodeGrain>>().Links;
 
     /// <summary>Starts a gateway, and waits until it is connected to all nodes.</summary>
-    public static async Task<TestGateway> StartAsync(TestNodes nodes)
+    public static async Task<TestGateway> StartAsync(TestNodes nodes, params (string Name, string Value)[] more)
     {
         int[] ports = Ports.Free(2, [IPAddress.Loopback]);
         var settings = new Dictionary<string, string?>
@@ -51,6 +51,11 @@ internal sealed class TestGateway : IAsyncDisposable
             ["Diststore:Redis:Port"] = $"{ports[1]}",
             ["Diststore:Redis:AllowFlush"] = "true",
         };
+        foreach ((string name, string value) in more)
+        {
+            settings[$"Diststore:{name}"] = value;
+        }
+
         var gateway = new TestGateway(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
         gateway._app.Services.GetRequiredService<ILoggerFactory>().AddXUnit(nodes.Output);
         await gateway._app.StartAsync();
@@ -59,6 +64,9 @@ internal sealed class TestGateway : IAsyncDisposable
         );
         return gateway;
     }
+
+    /// <summary>Sends an access token with all further requests.</summary>
+    public void UseToken(string token) => _http.DefaultRequestHeaders.Authorization = new("Bearer", token);
 
     /// <summary>Makes the gateway send all calls through one node, until the result is disposed.</summary>
     public async Task<IDisposable> UseOnlyAsync(string node)

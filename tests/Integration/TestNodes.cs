@@ -32,6 +32,7 @@ internal sealed class TestNodes : IAsyncDisposable
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
     private readonly int _maxValueBytes;
+    private readonly Func<string, ulong?>? _tokensDigestOf;
     private readonly TestCluster _cluster;
 
     private TestNodes(
@@ -39,13 +40,15 @@ internal sealed class TestNodes : IAsyncDisposable
         short count,
         NodeSettings settings,
         Action<ISiloBuilder>? configure,
-        int maxValueBytes
+        int maxValueBytes,
+        Func<string, ulong?>? tokensDigestOf
     )
     {
         Output = output;
         _settings = settings;
         _configure = configure;
         _maxValueBytes = maxValueBytes;
+        _tokensDigestOf = tokensDigestOf;
 
         var builder = new TestClusterBuilder(count) { CreateSiloAsync = CreateSiloAsync };
         builder.Options.ServiceId = builder.Options.ClusterId;
@@ -80,10 +83,12 @@ internal sealed class TestNodes : IAsyncDisposable
         short count = 3,
         NodeSettings? settings = null,
         Action<ISiloBuilder>? configure = null,
-        int maxValueBytes = 4 << 20
+        int maxValueBytes = 4 << 20,
+        Func<string, ulong?>? tokensDigestOf = null
     )
     {
-        var nodes = new TestNodes(output, count, settings ?? new NodeSettings { Name = "" }, configure, maxValueBytes);
+        settings ??= new NodeSettings { Name = "" };
+        var nodes = new TestNodes(output, count, settings, configure, maxValueBytes, tokensDigestOf);
         await nodes._cluster.DeployAsync();
         return nodes;
     }
@@ -146,6 +151,7 @@ internal sealed class TestNodes : IAsyncDisposable
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
         var nodeServices = new NodeServices
         {
+            TokensDigest = () => _tokensDigestOf?.Invoke(name),
             Commands = new CommandEngine(),
             CommandThread = new CommandThread(TimeProvider.System),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),

@@ -68,6 +68,7 @@ public enum WhoHasMode
 /// <param name="Version">The version of its software.</param>
 /// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
 /// <param name="WhoHas">The way in which it asks for keys; <see langword="null"/> if that is unknown.</param>
+/// <param name="TokensDigest">The digest of its access tokens, for <see cref="TokenComparison"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
 public sealed record NodeStatus(
     [property: Id(0)] string Name,
@@ -80,7 +81,8 @@ public sealed record NodeStatus(
     [property: Id(7)] string? Url = null,
     [property: Id(8)] string? Version = null,
     [property: Id(9)] bool RequiresToken = false,
-    [property: Id(10)] WhoHasMode? WhoHas = null
+    [property: Id(10)] WhoHasMode? WhoHas = null,
+    [property: Id(11)] ulong? TokensDigest = null
 );
 
 /// <summary>
@@ -136,6 +138,7 @@ public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] D
 /// <param name="RequiresToken">True if it requires an access token from clients.</param>
 /// <param name="Warnings">Its problems that operators should act on.</param>
 /// <param name="IsReady">True if it can serve requests.</param>
+/// <param name="TokensDigest">The digest of its access tokens, for <see cref="TokenComparison"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewaystatus")]
 public sealed record GatewayStatus(
     [property: Id(0)] string Name,
@@ -144,7 +147,8 @@ public sealed record GatewayStatus(
     [property: Id(3)] string[] Nodes,
     [property: Id(4)] bool RequiresToken,
     [property: Id(5)] string[] Warnings,
-    [property: Id(6)] bool IsReady
+    [property: Id(6)] bool IsReady,
+    [property: Id(7)] ulong? TokensDigest = null
 )
 {
     /// <summary>Returns its own warnings, and one if it is more open than the nodes. Each names the gateway.</summary>

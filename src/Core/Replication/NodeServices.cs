@@ -22,6 +22,9 @@ public sealed record NodeServices
     /// </summary>
     public Func<IReadOnlyList<string>> Warnings { get; init; } = static () => [];
 
+    /// <summary>Returns the digest of the access tokens in use; null without tokens. Thread-safe.</summary>
+    public Func<ulong?> TokensDigest { get; init; } = static () => null;
+
     /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
@@ -27,7 +28,7 @@ internal sealed class BearerTokens
         {
             byte[] hash = Hash(token);
             var owner = new TokenPrincipal(id: hash, TokenRole.Admin, TokenPrincipal.NameOfSettingTokens);
-            _ownersByDigest[DigestOfHash(hash)] = owner;
+            Add(hash, owner);
         }
     }
 
@@ -40,18 +41,23 @@ internal sealed class BearerTokens
     {
         foreach (TokenLine line in lines)
         {
-            UInt128 digest = DigestOfHash(line.Hash);
-            TokenPrincipal? owner = previous.Find(digest);
+            TokenPrincipal? owner = previous.Find(DigestOfHash(line.Hash));
             if (owner is null || !Matches(owner, line))
             {
                 owner = new TokenPrincipal(id: Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
             }
 
-            _ownersByDigest[digest] = owner;
+            Add(line.Hash, owner);
         }
     }
 
     public int Count => _ownersByDigest.Count;
+
+    /// <summary>
+    /// A digest of all tokens with their names, roles and prefixes. It is a sum, so the order of the tokens does not
+    /// matter. Unlike the digest of one token, it is the same in every process.
+    /// </summary>
+    public ulong SetDigest { get; private set; }
 
     /// <summary>
     /// Returns the digest of the token in an <c>Authorization</c> header, whether the token is known or not; null if
@@ -87,10 +93,20 @@ internal sealed class BearerTokens
         }
     }
 
+    // Security:Tokens may repeat a token, which then counts once.
+    private void Add(byte[] hash, TokenPrincipal owner)
+    {
+        if (_ownersByDigest.TryAdd(DigestOfHash(hash), owner))
+        {
+            string line = $"{owner.Name} {owner.Role} {Convert.ToHexString(hash)} {owner.Prefix}";
+            SetDigest = unchecked(SetDigest + BinaryPrimitives.ReadUInt64LittleEndian(Hash(line)));
+        }
+    }
+
     private static bool Matches(TokenPrincipal owner, TokenLine line) =>
         owner.Name == line.Name && owner.Role == line.Role && owner.Prefix == line.Prefix;
 
-    private static byte[] Hash(string token) => SHA256.HashData(Encoding.UTF8.GetBytes(token));
+    private static byte[] Hash(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
 
     // Returns the first half of the HMAC. Its 128 bits are too many to guess.
     private static UInt128 DigestOfHash(ReadOnlySpan<byte> hash)

@@ -25,6 +25,7 @@ public abstract record CommonSettings
     /// <summary>The maximum size of the file with the cluster key, in bytes.</summary>
     internal const int MaxKeyFileBytes = 64 * 1024;
 
+    private ulong _digestOfSettingTokens; // of Security:Tokens; set by Load
 #pragma warning disable CS1591 // The type of a section describes it.
     public NodeOptions Node { get; init; } = new();
 
@@ -83,6 +84,19 @@ public abstract record CommonSettings
 
     /// <summary>True if the HTTP API requires an access token.</summary>
     public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
+
+    /// <summary>
+    /// The digest of the access tokens that are in use now; null without tokens. It must never be shown or logged,
+    /// because a reader could test guesses of a weak token against it. Thread-safe.
+    /// </summary>
+    public ulong? TokensDigest
+    {
+        get
+        {
+            ulong ofFile = TokensFile?.Tokens.SetDigest ?? 0;
+            return HasTokens ? unchecked(_digestOfSettingTokens + ofFile) : null;
+        }
+    }
 
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
     public string Url =>
@@ -246,6 +260,7 @@ public abstract record CommonSettings
         }
 
         OpenFiles();
+        _digestOfSettingTokens = new BearerTokens(Security.Tokens ?? []).SetDigest;
         Descriptors = new FileDescriptors(
             FileDescriptors.ProcessLimit,
             ReservedDescriptors,

@@ -143,6 +143,7 @@ internal sealed record SiloSettings : CommonSettings
         new()
         {
             Warnings = () => CurrentWarnings,
+            TokensDigest = () => TokensDigest,
             Commands = new CommandEngine(),
             CommandThread = new CommandThread(
                 TimeProvider.System,

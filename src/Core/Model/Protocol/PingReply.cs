@@ -148,6 +148,7 @@ public sealed record DiskReport(
 /// <param name="LiveBytes">The total size of the keys and values in its store.</param>
 /// <param name="StoredKeys">The number of replicated keys on its disk.</param>
 /// <param name="WhoHas">The way in which it asks for keys; <see langword="null"/> at the primary.</param>
+/// <param name="TokensDigest">The digest of its access tokens, for <see cref="TokenComparison"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodedetails")]
 public sealed record NodeDetails(
     [property: Id(0)] string? Url = null,
@@ -157,5 +158,6 @@ public sealed record NodeDetails(
     [property: Id(4)] long? FreeBytes = null,
     [property: Id(5)] long LiveBytes = 0,
     [property: Id(6)] long StoredKeys = 0,
-    [property: Id(7)] WhoHasMode? WhoHas = null
+    [property: Id(7)] WhoHasMode? WhoHas = null,
+    [property: Id(8)] ulong? TokensDigest = null
 );

@@ -169,7 +169,8 @@ internal sealed class StatusReporter(
                 store.RecentFreeBytes,
                 state.LiveBytes,
                 state.Entries,
-                datagramMonitor.Mode
+                datagramMonitor.Mode,
+                context.Services.TokensDigest()
             ),
         };
     }
@@ -238,7 +239,8 @@ internal sealed class StatusReporter(
             ping.Details.Url,
             ping.Details.Version,
             ping.RequiresToken,
-            ping.Details.WhoHas
+            ping.Details.WhoHas,
+            ping.Details.TokensDigest
         );
     }
 

@@ -113,6 +113,16 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
     {
         (ClusterStatus status, GatewayStatus[] gateways) = full;
         Availability availability = status.Availability;
+        List<string> warnings =
+        [
+            .. status.Warnings ?? [],
+            .. gateways.SelectMany(gateway => gateway.FindWarnings(status.Nodes)),
+        ];
+        if (TokenComparison.FindWarning(status.Nodes, gateways) is { } tokensDiffer)
+        {
+            warnings.Add(tokensDiffer);
+        }
+
         var response = new ClusterResponse(
             status.Masters is { } masters ? ToBody(masters.View, masters.Missing, availability) : null,
             status.Nodes.Select(ToBody),
@@ -130,7 +140,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
             FailoverPossible: availability.NoFailoverReason is null,
             availability.NoFailoverReason,
             status.Voters ?? [],
-            [.. status.Warnings ?? [], .. gateways.SelectMany(gateway => gateway.FindWarnings(status.Nodes))]
+            [.. warnings]
         );
         return JsonText.Serialize(response);
     }
