@@ -195,8 +195,8 @@ public sealed class SetupCommandTests : IDisposable
         CliRun first = await SucceedAsync("a", "", "token", "create", "shop", "--role", "write", "--prefix", "a b/%");
         await SucceedAsync("a", "", "token", "create", "shop", "--role", "read");
         Assert.Contains($"| ssh {C} diststore join --update -", first.Error, StringComparison.Ordinal);
-        Assert.Null(TokenLines.Parse(Read("a", "secrets/tokens"), out List<TokenLine> lines));
-        Assert.Equal([null, "a b/%", null], lines.Select(static line => line.Prefix));
+        TokensFile.Open(PathOf("a", "secrets/tokens")); // throws if a server would refuse the file
+        Assert.Contains($"shop write {TokenList.HashOf(first.Output.Trim())} a%20b/%25\n", Read("a", "secrets/tokens"));
 
         await FailAsync("a", "", "which commands and upgrades need", "token", "revoke", "admin");
         await FailAsync("a", "", "name one of these tokens by its id", "token", "revoke", "shop");
