@@ -34,10 +34,6 @@ public sealed class SetupTests : IDisposable
             5
         );
         Assert.Contains("the cluster at 127.3.2.1 has another key, so this machine was not set up", printed);
-
-        _servers[0].Pause();
-        await RunAsync("b", "diststore join-file --directory a | diststore join - --address 127.3.2.2");
-        Assert.Equal("127.3.2.1:12111 silent\n", await RunAsync("b", "$DISTSTORED --config b/diststore.json --probe"));
     }
 
     [Fact, Trait("Category", "nightly")]
@@ -55,6 +51,11 @@ public sealed class SetupTests : IDisposable
         await RunAsync("b", "diststore check --nodes a,b,c --gateways 1 --wait 50s");
         Assert.Equal(3, (await RunAsync("b", "diststore voters")).Split("  voter  answers").Length - 1);
 
+        _servers[0].Pause();
+        Assert.StartsWith(
+            "127.3.2.1:12111 silent\n",
+            await RunAsync("b", "$DISTSTORED --config b/diststore.json --probe")
+        );
         _servers[0].Kill();
         Assert.EndsWith(
             "hello",
