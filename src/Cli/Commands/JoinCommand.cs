@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
 
@@ -36,7 +35,7 @@ internal sealed class JoinCommand : SetupCommand
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        JoinFile file = await ReadAsync(parsed.GetRequiredValue(_file), cancellationToken);
+        JoinFile file = await JoinFile.ReadAsync(Terminal, parsed.GetRequiredValue(_file), cancellationToken);
         SettingsFolder folder = Shared.FolderOf(parsed);
         var setup = new MachineSetup(Terminal, folder);
         ServerSettings? settings;
@@ -82,29 +81,5 @@ internal sealed class JoinCommand : SetupCommand
                     + "or begin a new cluster with 'diststore init'"
             );
         }
-    }
-
-    private async Task<JoinFile> ReadAsync(string name, CancellationToken cancellationToken)
-    {
-        if (name != FileNames.StandardStreamName && !Path.Exists(name))
-        {
-            // The error leaves out the name, because an operator may have given the file's content in its place.
-            throw new CommandFailedException(
-                ExitCode.File,
-                "the join file does not exist; name a file, or - for standard input"
-            );
-        }
-
-        await using Stream input = await FileNames.OpenInputAsync(Terminal, name, "the join file", cancellationToken);
-
-        // A longer input is cut short, which Parse notices.
-        byte[] content = new byte[JoinFile.MaxBytes];
-        int length = await input.ReadAtLeastAsync(
-            content,
-            content.Length,
-            throwOnEndOfStream: false,
-            cancellationToken
-        );
-        return JoinFile.Parse(Encoding.UTF8.GetString(content, 0, length));
     }
 }

@@ -5,11 +5,20 @@ using Diststore.Cli.Setup;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Prints the <see cref="JoinFile"/> of this machine's cluster.</summary>
+/// <summary>Prints the <see cref="JoinFile"/> of this machine's cluster, or converts one for another role.</summary>
 internal sealed class JoinFileCommand : CliCommand
 {
     // All gateways share one key. Its name need not be that of a gateway.
     private const string GatewayKeyName = "gateway";
+
+    private readonly Argument<string?> _file = new("file")
+    {
+        Description =
+            "Convert this join file of a node, such as the output of init --print, or - for standard input. "
+            + "Default: read this machine's settings.",
+        HelpName = "FILE",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
 
     private readonly Option<bool> _cacheOnly = new("--cache-only")
     {
@@ -28,10 +37,11 @@ internal sealed class JoinFileCommand : CliCommand
             shared,
             "diststore join-file | ssh 10.0.0.12 diststore join -",
             "diststore join-file --gateway | ssh web diststore join -",
-            "diststore join-file --cache-only | ssh web diststore join -"
+            "diststore join-file --cache-only | ssh web diststore join -",
+            "diststore join-file cluster.join --gateway"
         )
     {
-        AddParameters(_cacheOnly, _gateway);
+        AddParameters(_file, _cacheOnly, _gateway);
     }
 
     /// <inheritdoc/>
@@ -44,26 +54,50 @@ internal sealed class JoinFileCommand : CliCommand
             (false, true) => MachineRole.Gateway,
             _ => MachineRole.Node,
         };
-        SettingsFolder folder = Shared.FolderOf(parsed);
+        JoinFile ofNode = parsed.GetValue(_file) is { } name
+            ? await JoinFile.ReadAsync(Terminal, name, cancellationToken)
+            : await ReadSettingsAsync(Shared.FolderOf(parsed), cancellationToken);
+        if (ofNode.Role != MachineRole.Node)
+        {
+            throw new UsageException("this join file is that of a gateway or a cache-only node; give that of a node");
+        }
+
+        JoinFile file = ofNode with
+        {
+            Role = role,
+            ClusterKey =
+                role == MachineRole.Gateway
+                    ? await DeriveGatewayKeyAsync(ofNode, cancellationToken)
+                    : ofNode.ClusterKey,
+            AdminToken = role == MachineRole.Node ? ofNode.AdminToken : null,
+        };
+        await Terminal.Text.WriteLineAsync(file.ToLine());
+        return ExitCode.Success;
+    }
+
+    private async Task<JoinFile> ReadSettingsAsync(SettingsFolder folder, CancellationToken cancellationToken)
+    {
         ServerSettings settings = folder.ReadSettingsOfNode();
         RequireCarriable(settings);
 
-        // The server's program also validates the tokens. So a file that was edited wrongly does not spread.
-        string gatewayKey = await new Daemon(Terminal).RunAsync(
-            ["--config", settings.Path, "--gateway-key", GatewayKeyName],
-            cancellationToken
-        );
-        var file = new JoinFile(
-            role,
+        // The server's program validates the settings and the tokens. So a file that was edited wrongly does not spread.
+        await new Daemon(Terminal).RunAsync(["--config", settings.Path, "--where"], cancellationToken);
+        return new JoinFile(
+            MachineRole.Node,
             settings.Join,
-            role == MachineRole.Gateway ? gatewayKey : SettingsFolder.ReadText(folder.KeyPath).Trim(),
+            SettingsFolder.ReadText(folder.KeyPath).Trim(),
             SettingsFolder.ReadText(folder.TokensPath),
-            role == MachineRole.Node ? SharedOptions.ReadSecret(folder.AdminTokenPath) : null,
+            SharedOptions.ReadSecret(folder.AdminTokenPath),
             settings.PortOf("Redis:Port", JoinFile.DefaultRedisPort),
             settings.PortOf("Redis:LocalCachePort", JoinFile.DefaultRedisLocalCachePort)
         );
-        await Terminal.Text.WriteLineAsync(file.ToLine());
-        return ExitCode.Success;
+    }
+
+    private Task<string> DeriveGatewayKeyAsync(JoinFile ofNode, CancellationToken cancellationToken)
+    {
+        var program = new ExternalProgram(Terminal, "diststored");
+        program.Variables["Diststore__Security__ClusterKey"] = ofNode.ClusterKey;
+        return program.RunAsync(["--gateway-key", GatewayKeyName], cancellationToken);
     }
 
     // Throws if a machine could not join with what the file carries.

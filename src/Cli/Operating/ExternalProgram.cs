@@ -12,6 +12,9 @@ internal sealed class ExternalProgram(Terminal terminal, string name)
 {
     private const int MaxOutputCharacters = 64 * 1024; // for standard output and for standard error, each
 
+    /// <summary>Further variables of the program's environment. Unlike arguments, they are hidden from other users.</summary>
+    public Dictionary<string, string> Variables { get; } = [];
+
     /// <summary>Runs the program and returns its standard output.</summary>
     /// <param name="arguments">The arguments. Every user of the machine can read them.</param>
     /// <param name="cancellationToken">Kills the program.</param>
@@ -32,6 +35,11 @@ internal sealed class ExternalProgram(Terminal terminal, string name)
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
+        foreach ((string variable, string value) in Variables)
+        {
+            process.StartInfo.Environment[variable] = value;
+        }
+
         try
         {
             process.Start();

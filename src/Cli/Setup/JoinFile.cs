@@ -91,7 +91,32 @@ internal sealed record JoinFile(
     public static bool IsValidList(string[] addresses) =>
         addresses.Length is 1 or 3 or 5 && addresses.Distinct().Count(IsAddress) == addresses.Length;
 
-    /// <summary>Reads a file. No error quotes its content.</summary>
+    /// <summary>Reads a file, or standard input if the name is a dash.</summary>
+    public static async Task<JoinFile> ReadAsync(Terminal terminal, string name, CancellationToken cancellationToken)
+    {
+        if (name != FileNames.StandardStreamName && !Path.Exists(name))
+        {
+            // The error leaves out the name, because an operator may have given the file's content in its place.
+            throw new CommandFailedException(
+                ExitCode.File,
+                "the join file does not exist; name a file, or - for standard input"
+            );
+        }
+
+        await using Stream input = await FileNames.OpenInputAsync(terminal, name, "the join file", cancellationToken);
+
+        // A longer input is cut short, which Parse notices.
+        byte[] content = new byte[MaxBytes];
+        int length = await input.ReadAtLeastAsync(
+            content,
+            content.Length,
+            throwOnEndOfStream: false,
+            cancellationToken
+        );
+        return Parse(Encoding.UTF8.GetString(content, 0, length));
+    }
+
+    /// <summary>Parses a file. No error quotes its content.</summary>
     /// <exception cref="UsageException">The file is damaged, or has another version.</exception>
     public static JoinFile Parse(string text)
     {

@@ -28,9 +28,9 @@ internal sealed class FakeDaemon : IDisposable
             exit 0
         fi
 
-        case $3 in
-            --probe) cat "$here/probed" 2>/dev/null; exit 0 ;;
-            --gateway-key) echo "gateway:$4:derived"; exit 0 ;;
+        case $1:$3 in
+            *:--probe) cat "$here/probed" 2>/dev/null; exit 0 ;;
+            --gateway-key:*) echo "gateway:$2:$(echo "$Diststore__Security__ClusterKey" | cksum)"; exit 0 ;;
         esac
 
         if [ "$1" = --verify ]; then

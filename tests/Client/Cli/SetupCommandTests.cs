@@ -57,6 +57,20 @@ public sealed class SetupCommandTests : IDisposable
         Assert.DoesNotContain(key, string.Concat(Daemon.Asked), StringComparison.Ordinal);
     }
 
+    [SkippableTheory]
+    [InlineData("--gateway")]
+    [InlineData("--cache-only")]
+    public async Task A_printed_file_is_converted_to_what_its_nodes_will_print_but_not_back(string role)
+    {
+        string printed = (await SucceedAsync("laptop", "", "init", "--print", A, B, C)).Output;
+        string converted = (await SucceedAsync("laptop", printed, "join-file", "-", role)).Output;
+        Assert.Empty(FilesOf("laptop"));
+
+        await SucceedAsync("a", printed, "join", "-", "--address", A);
+        Assert.Equal(await JoinFileAsync(role), converted);
+        await FailAsync("laptop", converted, "give that of a node", "join-file", "-");
+    }
+
     [Fact]
     public void A_join_file_with_any_changed_or_missing_character_is_refused_without_being_quoted()
     {
