@@ -141,11 +141,7 @@ internal sealed class InitCommand : SetupCommand
 
         RequireListed(settings.Address, addresses);
         Machine.RequireUnchanged(parsed, settings);
-        await new MachineSetup(Terminal, folder).ReplaceAsync(
-            settings,
-            stopsService: leavesLoopback,
-            cancellationToken
-        );
+        await new MachineSetup(Terminal, folder).ReplaceAsync(existing, settings, cancellationToken);
         await Terminal.Error.WriteLineAsync(
             $"The list is now {string.Join(", ", addresses)}. "
                 + "Machines that have joined earlier get it with 'diststore join --update'."

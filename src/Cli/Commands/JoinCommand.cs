@@ -42,10 +42,17 @@ internal sealed class JoinCommand : SetupCommand
         using (folder.Lock())
         {
             settings = folder.ReadSettings();
+            if (settings is null && parsed.GetValue(_update))
+            {
+                throw new UsageException(
+                    "this machine has not joined, so it has nothing to update. To join, leave out --update"
+                );
+            }
+
             if (settings is null)
             {
                 settings = Machine.NewSettings(parsed, file, folder);
-                RequireOtherFounder(settings, file);
+                RequireOtherFounder(settings);
                 await setup.CreateAsync(settings, file, cancellationToken);
             }
             else
@@ -71,9 +78,9 @@ internal sealed class JoinCommand : SetupCommand
     }
 
     // The only voter would begin an empty cluster with the key of the real one, which may have grown since.
-    private static void RequireOtherFounder(ServerSettings settings, JoinFile file)
+    private static void RequireOtherFounder(ServerSettings settings)
     {
-        if (!settings.IsGateway && file.Join.SequenceEqual([settings.Address]))
+        if (settings.IsOnlyListedNode)
         {
             throw new UsageException(
                 $"the join file lists only this machine, {settings.Address}, so it would begin a second cluster. "

@@ -79,9 +79,7 @@ internal sealed class JoinFileCommand : CliCommand
     {
         ServerSettings settings = folder.ReadSettingsOfNode();
         RequireCarriable(settings);
-
-        // The server's program validates the settings and the tokens. So a file that was edited wrongly does not spread.
-        await new Daemon(Terminal).RunAsync(["--config", settings.Path, "--where"], cancellationToken);
+        await new Daemon(Terminal).ValidateAsync(settings.Path, cancellationToken);
         return new JoinFile(
             MachineRole.Node,
             settings.Join,

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
 
 namespace Diststore.Cli.Commands;
@@ -48,6 +49,7 @@ internal sealed class TokenCommand : CliCommand
         SettingsFolder folder = Shared.FolderOf(parsed);
         ServerSettings settings = folder.ReadSettingsOfNode();
         using IDisposable locked = folder.Lock();
+        await new Daemon(Terminal).ValidateAsync(settings.Path, cancellationToken);
         var list = new TokenList(SettingsFolder.ReadText(folder.TokensPath));
         string? prefix = parsed.GetValue(_prefix);
         switch (parsed.GetValue(_action), parsed.GetValue(_name), parsed.GetValue(_role))
@@ -157,7 +159,7 @@ internal sealed class TokenCommand : CliCommand
         }
 
         string Spread(string role, string host) =>
-            $"diststore join-file{role}{folder.Option} | ssh {host} diststore join --update -";
+            $"diststore join-file{role}{folder.Option} | ssh {host} diststore join --update{folder.Option} -";
 
         await Terminal.Error.WriteLineAsync(
             "Machines that have already joined need this change. Until all have it, 'diststore check' names them. Run:"

@@ -74,9 +74,3 @@ internal sealed class VotersCommand : CliCommand
         return $"{voter.Address}  {voter.Role}  {state}";
     }
 }
-
-/// <summary>The output of <c>diststored --voters</c>.</summary>
-internal sealed record VoterList(ListedVoter[] Voters);
-
-/// <summary>A voter in a <see cref="VoterList"/>.</summary>
-internal sealed record ListedVoter(string Address, string Role, bool Answers);

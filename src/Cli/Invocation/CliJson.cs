@@ -1,7 +1,6 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Diststore.Cli.Commands;
 using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
 using Diststore.Client;

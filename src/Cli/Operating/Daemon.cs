@@ -20,6 +20,12 @@ internal sealed record VerifiedBackup(
     DateTimeOffset MadeAt
 );
 
+/// <summary>The output of <c>diststored --voters</c>.</summary>
+internal sealed record VoterList(ListedVoter[] Voters);
+
+/// <summary>A voter in a <see cref="VoterList"/>.</summary>
+internal sealed record ListedVoter(string Address, string Role, bool Answers);
+
 /// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
 internal sealed class Daemon(Terminal terminal)
 {
@@ -68,6 +74,23 @@ internal sealed class Daemon(Terminal terminal)
     /// </exception>
     public Task<string> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken) =>
         _program.RunAsync(arguments, cancellationToken);
+
+    /// <summary>
+    /// Throws if a node would refuse its settings or its tokens. A running node ignores an invalid file of tokens, so a
+    /// change of that file would have no effect.
+    /// </summary>
+    public Task ValidateAsync(string config, CancellationToken cancellationToken) =>
+        RunAsync(["--config", config, "--where"], cancellationToken);
+
+    /// <summary>Returns the hosts of the voters; none if no answering node knows them.</summary>
+    public async Task<string[]> ReadVoterHostsAsync(string config, CancellationToken cancellationToken)
+    {
+        string shown = await RunAsync(["--voters", "show", "--config", config], cancellationToken);
+        IEnumerable<ListedVoter> voters = CliJson
+            .Parse<VoterList>(shown)
+            .Voters.Where(static voter => voter.Role != "none");
+        return [.. voters.Select(static voter => voter.Address.Split(':')[0])];
+    }
 
     private static BackupReport ParseBackupReport(string line)
     {

@@ -49,6 +49,7 @@ internal sealed record JoinFile(
     public const int DefaultRedisPort = 6379;
     public const int DefaultRedisLocalCachePort = 6380;
 
+    private const int FirstMulticastByte = 224;
     private const int CurrentVersion = 1;
     private const int SecretLength = 43; // 256 bits
     private const string SecretCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -81,11 +82,12 @@ internal sealed record JoinFile(
     /// <summary>Returns a random key or token that needs no escaping in a URL or a shell.</summary>
     public static string NewSecret() => RandomNumberGenerator.GetString(SecretCharacters, SecretLength);
 
-    /// <summary>Returns whether a text is an IPv4 address in its usual form, with four numbers.</summary>
+    /// <summary>Returns whether a text is the IPv4 address of a machine in its usual form, with four numbers.</summary>
     public static bool IsAddress(string text) =>
         IPAddress.TryParse(text, out IPAddress? address)
         && address.AddressFamily == AddressFamily.InterNetwork
-        && address.ToString() == text;
+        && address.ToString() == text
+        && address.GetAddressBytes()[0] is > 0 and < FirstMulticastByte;
 
     /// <summary>Returns whether a list has one, three or five different addresses.</summary>
     public static bool IsValidList(string[] addresses) =>

@@ -15,8 +15,8 @@ internal sealed class ListedNodes
 
     private ListedNodes((string Host, string Port, string Result)[] nodes) => _nodes = nodes;
 
-    /// <summary>True if a node has accepted the key.</summary>
-    public bool IsAnyAnswering => _nodes.Any(static node => node.Result == Answers);
+    /// <summary>The nodes that have accepted the key.</summary>
+    public string[] Answering => HostsWith(static result => result == Answers);
 
     /// <summary>The nodes that have not accepted the key, for whatever reason.</summary>
     public string[] Missing => HostsWith(static result => result != Answers);
@@ -25,7 +25,7 @@ internal sealed class ListedNodes
     /// The nodes that have another key. Empty if any node has accepted this machine's key, because the fault is then
     /// theirs.
     /// </summary>
-    public string[] OfAnotherCluster => IsAnyAnswering ? [] : HostsWith(static result => result == OtherKey);
+    public string[] OfAnotherCluster => Answering.Length > 0 ? [] : HostsWith(static result => result == OtherKey);
 
     /// <summary>A line for each node, for the operator.</summary>
     public IEnumerable<string> Lines => _nodes.Select(static node => $"{node.Host}  {Explain(node.Result, node.Port)}");

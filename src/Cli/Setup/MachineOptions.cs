@@ -24,7 +24,7 @@ internal sealed class MachineOptions
 
     private readonly Option<ushort?> _httpPort = new("--http-port")
     {
-        Description = "The port for HTTP. Default: 8181, for a gateway 8080.",
+        Description = "The port for HTTP. Give all nodes the same one. Default: 8181, for a gateway 8080.",
         HelpName = "PORT",
     };
 

@@ -12,10 +12,16 @@ namespace Diststore.Cli.Setup;
 internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
 {
     /// <summary>Returns the advice for a machine that has the key of another cluster.</summary>
-    public static string HowToStartOver(ServerSettings settings, SettingsFolder folder)
+    public static string HowToStartOver(ServerSettings settings)
     {
-        string data = settings.IsGateway ? "" : $" and the node's data in {settings.Text["Data:Path"] ?? "./data"}";
-        return $"To start over on this machine, stop {settings.Program}, delete {settings.Path}{data}, and join again";
+        string advice = $"To start over on this machine, stop {settings.Program}, and delete {settings.Path}";
+        if (settings.IsGateway)
+        {
+            return advice;
+        }
+
+        return $"{advice}. Move the content of {settings.Text["Data:Path"] ?? "./data"} away, "
+            + "but keep it if this node has had any writes, because it may be their only copy";
     }
 
     /// <summary>Sets up a machine that has no settings. Overwrites the secrets of an attempt that did not end.</summary>
@@ -60,7 +66,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             };
             throw new UsageException(
                 "this machine has another role than the join file. Nothing was changed. "
-                    + $"It needs the output of '{command}'. {HowToStartOver(settings, folder)}"
+                    + $"It needs the output of '{command}'"
             );
         }
 
@@ -68,7 +74,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         {
             throw new UsageException(
                 "this machine has another cluster key than the join file. Nothing was changed. "
-                    + $"Use a new join file of its own cluster. {HowToStartOver(settings, folder)}"
+                    + $"Use a new join file of its own cluster. {HowToStartOver(settings)}"
             );
         }
     }
@@ -96,23 +102,22 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
     /// <summary>Replaces the tokens, the admin token and the addresses with those of a join file.</summary>
     public async Task UpdateAsync(ServerSettings settings, JoinFile file, CancellationToken cancellationToken)
     {
-        await WriteTokensAsync(file);
         if (!settings.Join.SequenceEqual(file.Join))
         {
-            ServerSettings changed = settings.With("Cluster:Join", string.Join(',', file.Join));
-            await ReplaceAsync(changed, stopsService: false, cancellationToken);
+            await ReplaceAsync(settings, settings.With("Cluster:Join", string.Join(',', file.Join)), cancellationToken);
         }
+
+        await WriteTokensAsync(file);
     }
 
-    /// <summary>Validates changed settings, and puts them in place.</summary>
-    /// <param name="settings">The new settings.</param>
-    /// <param name="stopsService">
-    /// True to stop the service first. With the opposite order, a repeat after a kill could not tell that the running
-    /// server still has the former settings.
-    /// </param>
-    /// <param name="cancellationToken">Ends the wait.</param>
-    public async Task ReplaceAsync(ServerSettings settings, bool stopsService, CancellationToken cancellationToken)
+    /// <summary>Validates changed settings, and puts them in place. Stops the service if its address changes.</summary>
+    public async Task ReplaceAsync(ServerSettings former, ServerSettings settings, CancellationToken cancellationToken)
     {
+        if (settings.IsOnlyListedNode && former.OtherHosts.Length > 0)
+        {
+            await RequireOnlyVoterAsync(former, cancellationToken);
+        }
+
         await using AtomicFile pending = await SettingsFolder.WriteSettingsAsync(settings);
         if (folder.IsPackaged)
         {
@@ -123,7 +128,9 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
 
         var program = new ExternalProgram(terminal, settings.Program);
         await program.RunAsync(["--config", pending.Content.Name, "--where"], cancellationToken, ExitCode.Usage);
-        if (stopsService && folder.IsPackaged)
+
+        // The stop comes first. Otherwise a repeat after a kill could not tell that the server has the former address.
+        if (settings.Address != former.Address && folder.IsPackaged)
         {
             await new PackagedService(terminal, settings.Program).StopAsync(cancellationToken);
         }
@@ -132,6 +139,20 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
     }
 
     private static string ReadOrEmpty(string file) => File.Exists(file) ? SettingsFolder.ReadText(file) : "";
+
+    // A node that lists only itself begins a second cluster with the same key, as soon as it starts with an empty disk.
+    private async Task RequireOnlyVoterAsync(ServerSettings settings, CancellationToken cancellationToken)
+    {
+        string[] voters = await new Daemon(terminal).ReadVoterHostsAsync(settings.Path, cancellationToken);
+        if (!voters.SequenceEqual([settings.Address]))
+        {
+            throw new UsageException(
+                "the new list has only this machine, which is not known to be the only voter. Nothing was changed. "
+                    + "If the list comes from an old join file, get a new one. "
+                    + "To shrink the cluster, first run 'diststore voters remove'"
+            );
+        }
+    }
 
     private async Task WriteTokensAsync(JoinFile file)
     {

@@ -42,6 +42,9 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
     /// <summary>The hosts of <c>Cluster:Join</c> other than this machine.</summary>
     public string[] OtherHosts => [.. Join.Select(static entry => entry.Split(':')[0]).Except([Address])];
 
+    /// <summary>True if this is a node, and <c>Cluster:Join</c> has no other.</summary>
+    public bool IsOnlyListedNode => !IsGateway && Join.SequenceEqual([Address]);
+
     public int HttpPort => PortOf("Http:Port", DefaultHttpPort(IsGateway));
 
     /// <summary>The URL of this machine's server.</summary>
@@ -76,7 +79,8 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
         }
     }
 
-    private string UrlAt(string host)
+    /// <summary>Returns the URL of a server that has the same ports as this one.</summary>
+    public string UrlAt(string host)
     {
         UriBuilder url = IsOff("Http:Enabled")
             ? new UriBuilder("https", host, PortOf("Https:Port", IsGateway ? 8443 : 8444))

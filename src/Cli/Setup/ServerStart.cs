@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Diststore.Cli.Commands;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 
@@ -29,7 +28,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         {
             await _service.EnableAndStartAsync(cancellationToken);
         }
-        else if (!(await AskAsync(cancellationToken)).Answers)
+        else if (!(await AskAsync(settings.Url, cancellationToken)).Answers)
         {
             string program = SettingsFolder.Quote(new ExternalProgram(terminal, settings.Program).Find());
             return "The settings are in place. Start the server with the command below. "
@@ -51,30 +50,47 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
             throw new CommandFailedException(
                 ExitCode.Refused,
                 $"this machine has another cluster key than {string.Join(" and ", others)}. Decide which cluster you "
-                    + $"want to keep. {MachineSetup.HowToStartOver(settings, folder)}"
+                    + $"want to keep. {MachineSetup.HowToStartOver(settings)}"
             );
         }
 
-        // A gateway needs only one node.
-        if (nodes.Missing is [var first, ..] missing && !(settings.IsGateway && nodes.IsAnyAnswering))
+        // A gateway needs only one node. A node needs none of the missing ones if the cluster runs without them.
+        bool canBecomeReady = settings.IsGateway
+            ? nodes.Answering.Length > 0
+            : nodes.Missing.Length == 0 || await IsAnyReadyAsync(nodes.Answering, cancellationToken);
+        if (!canBecomeReady)
         {
-            return $"{settings.Program} runs. The cluster waits for {string.Join(" and ", missing)}. "
-                + "To add a machine that has not joined yet, run on a node: "
-                + $"diststore join-file | ssh {first} diststore join -";
+            return $"{settings.Program} runs. {DescribeMissing(nodes.Missing)}";
         }
 
         await WaitAsync(static health => health.IsReady, cancellationToken);
+        if (nodes.Missing.Length > 0)
+        {
+            return $"{DescribeReady()} {DescribeMissing(nodes.Missing)}";
+        }
+
         if (!settings.IsGateway && settings.Join.Contains(settings.Address))
         {
             await CompleteVotersAsync(cancellationToken);
         }
 
+        return DescribeReady();
+    }
+
+    private static string DescribeMissing(string[] hosts) =>
+        $"The cluster waits for {string.Join(" and ", hosts)}. "
+        + "If a firewall blocks a port, open it, and repeat this command. "
+        + "To add a machine that has not joined yet, run on a node: "
+        + $"diststore join-file | ssh {hosts[0]} diststore join -";
+
+    private string DescribeReady()
+    {
         int redisPort = settings.PortOf("Redis:Port");
         string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.Address}:{redisPort}";
         return $"{settings.Program} is ready at {settings.Url}{redis}.";
     }
 
-    // If the cluster has grown, adds the listed nodes to the voters, in one change. Another machine may do the same at
+    // If a single voter has grown to the listed nodes, adds these in one change. Another machine may do the same at
     // this moment, and a change that has timed out may still be done. So each attempt reads the voters again.
     private async Task CompleteVotersAsync(CancellationToken cancellationToken)
     {
@@ -83,28 +99,20 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         {
             try
             {
-                string shown = await daemon.RunAsync(
-                    ["--config", settings.Path, "--voters", "show"],
-                    cancellationToken
-                );
-                string[] voters =
-                [
-                    .. CliJson
-                        .Parse<VoterList>(shown)
-                        .Voters.Where(static voter => voter.Role != "none")
-                        .Select(static voter => voter.Address.Split(':')[0]),
-                ];
-                if (voters.Except(settings.Join).Any())
+                string[] voters = await daemon.ReadVoterHostsAsync(settings.Path, cancellationToken);
+                string[] added = [.. settings.Join.Except(voters)];
+                if (added.Length > 0 && voters is [var only] && settings.Join.Contains(only))
+                {
+                    string request = $"add {string.Join(' ', added)}";
+                    await daemon.RunAsync(["--config", settings.Path, "--voters", request], cancellationToken);
+                    await terminal.Error.WriteLineAsync($"The voters are now {string.Join(", ", settings.Join)}.");
+                }
+                else if (!voters.ToHashSet().SetEquals(settings.Join))
                 {
                     await terminal.Error.WriteLineAsync(
                         $"The voters are {string.Join(", ", voters)}, which differs from the list. "
                             + "To change them, see: diststore voters --help"
                     );
-                }
-                else if (string.Join(' ', settings.Join.Except(voters)) is { Length: > 0 } added)
-                {
-                    await daemon.RunAsync(["--config", settings.Path, "--voters", $"add {added}"], cancellationToken);
-                    await terminal.Error.WriteLineAsync($"The voters are now {string.Join(", ", settings.Join)}.");
                 }
 
                 return;
@@ -116,12 +124,20 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         }
     }
 
+    private async Task<bool> IsAnyReadyAsync(string[] hosts, CancellationToken cancellationToken)
+    {
+        ServerHealth[] replies = await Task.WhenAll(
+            hosts.Select(host => AskAsync(settings.UrlAt(host), cancellationToken))
+        );
+        return replies.Any(static health => health.IsReady);
+    }
+
     private async Task WaitAsync(Func<ServerHealth, bool> isReached, CancellationToken cancellationToken)
     {
         long began = Stopwatch.GetTimestamp();
         while (true)
         {
-            ServerHealth health = await AskAsync(cancellationToken);
+            ServerHealth health = await AskAsync(settings.Url, cancellationToken);
             if (isReached(health))
             {
                 return;
@@ -151,7 +167,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         return $"{text}See {log}, and then repeat this command";
     }
 
-    private async Task<ServerHealth> AskAsync(CancellationToken cancellationToken)
+    private static async Task<ServerHealth> AskAsync(string url, CancellationToken cancellationToken)
     {
         using var handler = new SocketsHttpHandler { UseProxy = false };
         using var http = new HttpClient(handler)
@@ -161,7 +177,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         };
         try
         {
-            using HttpResponseMessage response = await http.GetAsync($"{settings.Url}/health/ready", cancellationToken);
+            using HttpResponseMessage response = await http.GetAsync($"{url}/health/ready", cancellationToken);
             string reason = await response.Content.ReadAsStringAsync(cancellationToken);
             return new ServerHealth(Answers: true, response.IsSuccessStatusCode, reason.Trim());
         }

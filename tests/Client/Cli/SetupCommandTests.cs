@@ -150,6 +150,27 @@ public sealed class SetupCommandTests : IDisposable
     }
 
     [SkippableFact]
+    public async Task A_node_of_a_grown_cluster_never_lists_only_itself()
+    {
+        await SucceedAsync("a", "", "init", A);
+        string old = await JoinFileAsync();
+        await SucceedAsync("a", "", "init", A, B, C);
+        await FailAsync("a", old, "not known to be the only voter", "join", "-", "--update");
+        await FailAsync("a", "", "not known to be the only voter", "init", A);
+        await FailAsync("b", old, "has not joined", "join", "-", "--update");
+        await FailAsync("b", "", "different IPv4 addresses", "init", "224.0.0.1");
+    }
+
+    [SkippableFact]
+    public async Task A_token_is_not_reported_as_revoked_while_the_node_ignores_the_file()
+    {
+        await InitAsync();
+        await SucceedAsync("a", "", "token", "create", "shop", "--role", "write");
+        Daemon.Refuse();
+        await FailAsync("a", "", "Nothing was changed", "token", "revoke", "shop");
+    }
+
+    [SkippableFact]
     public async Task A_second_command_cannot_change_a_locked_folder_and_a_later_one_removes_what_a_killed_one_left()
     {
         await InitAsync();
@@ -208,7 +229,7 @@ public sealed class SetupCommandTests : IDisposable
         await InitAsync();
         CliRun first = await SucceedAsync("a", "", "token", "create", "shop", "--role", "write", "--prefix", "a b/%");
         await SucceedAsync("a", "", "token", "create", "shop", "--role", "read");
-        Assert.Contains($"| ssh {C} diststore join --update -", first.Error, StringComparison.Ordinal);
+        Assert.Contains($"| ssh {C} diststore join --update --directory ", first.Error, StringComparison.Ordinal);
         TokensFile.Open(PathOf("a", "secrets/tokens")); // throws if a server would refuse the file
         Assert.Contains($"shop write {TokenList.HashOf(first.Output.Trim())} a%20b/%25\n", Read("a", "secrets/tokens"));
 
