@@ -8,8 +8,9 @@ public interface IMembersGrain : IGrainWithIntegerKey
 {
     /// <summary>
     /// Returns the cluster's nodes and the state of this node. Replies as soon as the node knows an epoch above
-    /// <paramref name="knownEpoch"/>, or else after <see cref="MemberList.PollWait"/>.
+    /// <paramref name="knownEpoch"/>, or else after <see cref="MemberList.PollWait"/>. Leaves out the nodes if the
+    /// membership has the version <paramref name="knownVersion"/>.
     /// </summary>
     [Alias("Poll")]
-    Task<MemberList> PollAsync(long knownEpoch);
+    Task<MemberList> PollAsync(long knownEpoch, long? knownVersion = null);
 }

@@ -85,8 +85,8 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
         await start;
     }
 
-    public Task<MemberList> PollAsync(long knownEpoch) =>
-        Grains.GetGrain<IMembersGrain>(primaryKey: 0).PollAsync(knownEpoch);
+    public Task<MemberList> PollAsync(long knownEpoch, long? knownVersion) =>
+        Grains.GetGrain<IMembersGrain>(primaryKey: 0).PollAsync(knownEpoch, knownVersion);
 
     public INodeGrain GetNode(string name) => Grains.GetGrain<INodeGrain>(name);
 

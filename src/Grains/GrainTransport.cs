@@ -23,6 +23,9 @@ public sealed class GrainTransport(
     Serializer serializer
 ) : ITransport
 {
+    // With more names, _nodes is cleared. Otherwise it would grow as long as nodes come and go under new names.
+    private const int MaxNames = 4096;
+
     private readonly ConcurrentDictionary<string, NodeApi> _nodes = new(); // one for each node seen
 
     /// <inheritdoc/>
@@ -36,7 +39,17 @@ public sealed class GrainTransport(
     public NodeApi Node(string node)
     {
         ThrowIfNotLive(node);
-        return _nodes.GetOrAdd(node, static (name, factory) => NodeApi.Of(factory.GetGrain<IPeerGrain>(name)), grains);
+        if (_nodes.TryGetValue(node, out NodeApi? known))
+        {
+            return known;
+        }
+
+        if (_nodes.Count >= MaxNames)
+        {
+            _nodes.Clear();
+        }
+
+        return _nodes.GetOrAdd(node, NodeApi.Of(grains.GetGrain<IPeerGrain>(node)));
     }
 
     /// <inheritdoc/>

@@ -35,7 +35,7 @@ internal sealed partial class MembersGrain(
 
     public static GrainType Type { get; } = GrainType.Create(TypeName);
 
-    public async Task<MemberList> PollAsync(long knownEpoch)
+    public async Task<MemberList> PollAsync(long knownEpoch, long? knownVersion)
     {
         ResponderState state = await node.WaitForViewAsync(knownEpoch);
         ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
@@ -52,7 +52,7 @@ internal sealed partial class MembersGrain(
             _readingPorts = ReadPortsAsync();
         }
 
-        return new MemberList(snapshot.Version.Value, _members, state);
+        return new MemberList(snapshot.Version.Value, _members, state).WithoutKnownMembers(knownVersion);
     }
 
     // Chooses one of two silos that have the same name: an active one if possible.

@@ -102,7 +102,7 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
 
         public long ReceivedAt { get; set; }
 
-        public Task<MemberList> PollAsync(long knownEpoch)
+        public Task<MemberList> PollAsync(long knownEpoch, long? knownVersion)
         {
             Poll = new TaskCompletionSource<MemberList>();
             return Poll.Task;

@@ -63,6 +63,21 @@ public sealed class PlacementTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public async Task A_poll_that_names_the_current_version_gets_no_members()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1);
+        var grain = nodes.Client.GetGrain<IMembersGrain>(0);
+        MemberList first = await grain.PollAsync(knownEpoch: -1);
+
+        Assert.Empty((await grain.PollAsync(knownEpoch: -1, first.KnownVersion)).Members);
+        Assert.Single((await grain.PollAsync(knownEpoch: -1, first.Version - 1)).Members);
+
+        // The node can learn an endpoint without a new version.
+        MemberList incomplete = first with { Members = [first.Members[0] with { Endpoint = null }] };
+        Assert.Single((await grain.PollAsync(knownEpoch: -1, incomplete.KnownVersion)).Members);
+    }
+
+    [Fact]
     public async Task Calls_to_an_unknown_node_fail_at_once()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2);

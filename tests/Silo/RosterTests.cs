@@ -1,5 +1,6 @@
 using System.Net;
 using Diststore.Core.Model;
+using Diststore.Core.Paxos;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Voters;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -12,16 +13,11 @@ public sealed class RosterTests
     private static readonly SiloAddress Other = SiloAddress.New(IPAddress.Loopback, 2, 1);
 
     private readonly Roster _roster = new(static () => "db-3:12111");
+    private readonly MetadataClient _metadata = new StandaloneVoter(NullLoggerFactory.Instance).Metadata;
     private readonly MetadataMembershipTable _table;
     private int _generation;
 
-    public RosterTests() =>
-        _table = new(
-            new StandaloneVoter(NullLoggerFactory.Instance).Metadata,
-            static () => Guid.Empty,
-            CancellationToken.None,
-            _roster
-        );
+    public RosterTests() => _table = TableOf(_roster);
 
     [Theory]
     [InlineData("killed", true)]
@@ -46,6 +42,21 @@ public sealed class RosterTests
         Assert.Equal(isDown, await _table.ForgetAsync("c"));
         await _table.ReadAll();
         Assert.Empty(_roster.Down);
+    }
+
+    [Theory]
+    [InlineData(false, false, false)]
+    [InlineData(false, true, true)]
+    [InlineData(true, false, true)]
+    public async Task Only_a_cache_only_node_may_vanish(bool isEligible, bool isVoter, bool isDown)
+    {
+        string address = isVoter ? (await _metadata.GetAsync()).Voters.Members[0].Address : "web:12111";
+        await RunAsync("killed", ownTable: TableOf(new Roster(() => address, isEligible)));
+
+        await _table.CleanupDefunctSiloEntries(DateTimeOffset.MaxValue);
+
+        Assert.Equal(isDown ? 1 : 0, (await _table.ReadAll()).Members.Count);
+        Assert.Equal(isDown ? ["c"] : [], _roster.Down.Select(static node => node.Name));
     }
 
     [Fact]
@@ -75,8 +86,11 @@ public sealed class RosterTests
         Assert.Equal("n1", _roster.Down[0].Name);
     }
 
-    // Each run has an earlier clock than the one before.
-    private async Task RunAsync(string end, string name = "c")
+    private MetadataMembershipTable TableOf(Roster roster) =>
+        new(_metadata, static () => Guid.Empty, CancellationToken.None, roster);
+
+    // Each run has an earlier clock than the one before. The node inserts its row through ownTable.
+    private async Task RunAsync(string end, string name = "c", MetadataMembershipTable? ownTable = null)
     {
         var silo = SiloAddress.New(IPAddress.Loopback, 1, ++_generation);
         var entry = new MembershipEntry
@@ -87,7 +101,7 @@ public sealed class RosterTests
             StartTime = DateTime.UtcNow.AddYears(-_generation),
         };
         entry.Status = end == "joins" ? SiloStatus.Joining : SiloStatus.Active;
-        Assert.True(await _table.InsertRow(entry, (await _table.ReadAll()).Version.Next()));
+        Assert.True(await (ownTable ?? _table).InsertRow(entry, (await _table.ReadAll()).Version.Next()));
         SiloStatus[] statuses = end switch
         {
             "joins" or "runs" => [],

@@ -38,9 +38,9 @@ internal interface INodeConnection<out TNode> : IAsyncDisposable
 
     /// <summary>
     /// Polls the connected node. It replies as soon as it knows a higher epoch, or else after
-    /// <see cref="MemberList.PollWait"/>.
+    /// <see cref="MemberList.PollWait"/>. It leaves out the members if they have the known version.
     /// </summary>
-    Task<MemberList> PollAsync(long knownEpoch);
+    Task<MemberList> PollAsync(long knownEpoch, long? knownVersion);
 
     /// <summary>Returns a node by its name. The connected node forwards the calls for any other node.</summary>
     TNode GetNode(string name);

@@ -319,12 +319,15 @@ internal sealed partial class NodePool<TNode>(
         bool hasTimedOut = false;
         while (!link.Closed.IsCancellationRequested)
         {
+            MemberList? last = link.List;
+
             // With the epoch -1, the node replies at once.
-            long knownEpoch = link.List is { } last && !hasTimedOut ? last.Responder.Epoch : -1;
+            long knownEpoch = last is not null && !hasTimedOut ? last.Responder.Epoch : -1;
             try
             {
-                MemberList list = await connection.PollAsync(knownEpoch).WaitAsync(PollTimeout, time, link.Closed);
-                OnPolled(link, connection, list);
+                Task<MemberList> poll = connection.PollAsync(knownEpoch, last?.KnownVersion);
+                MemberList reply = await poll.WaitAsync(PollTimeout, time, link.Closed);
+                OnPolled(link, connection, reply.WithKnownMembers(last));
                 hasTimedOut = false;
             }
             catch (TimeoutException)

@@ -123,7 +123,7 @@ public sealed record VoterStatus(
 
 /// <summary>
 /// A node that has exited without leaving the cluster. It is listed for a day, or until it is back or an operator
-/// removes it.
+/// removes it. A cache-only node is never listed.
 /// </summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Since">When the others declared it dead.</param>

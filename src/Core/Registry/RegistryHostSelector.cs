@@ -8,7 +8,8 @@ namespace Diststore.Core.Registry;
 /// together with a master, the failover would have to wait until Orleans has declared that node dead and has started
 /// the registry elsewhere. But the registry moves only to a node that has just reached both masters, and otherwise runs
 /// on the secondary. Without this condition, the registry would alternate between the two ends of a cut link, and each
-/// time replace the master at the other end.
+/// time replace the master at the other end. Of the nodes that are no masters, the registry prefers those that are
+/// likely to stay: first the eligible ones, and then the voters.
 /// </summary>
 internal static class RegistryHostSelector
 {
@@ -39,11 +40,6 @@ internal static class RegistryHostSelector
         FailureDetector detector
     )
     {
-        if (current != primary.Name && current != secondary.Name)
-        {
-            return current;
-        }
-
         // A master has missed the latest ping, and may have failed. After a move the registry would begin its
         // comparison again, which would delay the failover.
         if (!HasReplied(primary, detector) || !HasReplied(secondary, detector))
@@ -51,7 +47,14 @@ internal static class RegistryHostSelector
             return current;
         }
 
-        return FindNodeThatReached([primary, secondary], detector) ?? secondary.Name;
+        PingReply? best = FindNodeThatReached([primary, secondary], detector);
+        if (current == primary.Name || current == secondary.Name)
+        {
+            return best?.Id.Name ?? secondary.Name;
+        }
+
+        PingReply? host = detector.Replies.GetValueOrDefault(current);
+        return best is not null && host is not null && RankOf(best) < RankOf(host) ? best.Id.Name : current;
     }
 
     // With one master in sync, no failover is possible. So the registry moves only if a cut link keeps it from adding a
@@ -65,7 +68,7 @@ internal static class RegistryHostSelector
 
         if (!detector.IsResponsive(view.Primary.Name))
         {
-            return FindNodeThatReached([view.Primary], detector) ?? current;
+            return FindNodeThatReached([view.Primary], detector)?.Id.Name ?? current;
         }
 
         // Some member is cut off from the registry's node, and no other member may be able to become the learner. The
@@ -75,17 +78,26 @@ internal static class RegistryHostSelector
         return needsLearner && HasReplied(view.Primary, detector) ? view.Primary.Name : current;
     }
 
-    private static string? FindNodeThatReached(MasterId[] masters, FailureDetector detector)
+    private static PingReply? FindNodeThatReached(MasterId[] masters, FailureDetector detector)
     {
         IEnumerable<PingReply> replies = detector.Replies.Values;
         return replies
             .Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
             .Where(reply => masters.All(reply.HasContacted))
-            .OrderBy(static reply => reply.StepDownEpoch) // a node that has stepped down may limp
+            .OrderBy(RankOf)
+            .ThenBy(static reply => reply.StepDownEpoch) // a node that has stepped down may limp
             .ThenBy(static reply => reply.Id.Name, StringComparer.Ordinal)
-            .Select(static reply => reply.Id.Name)
             .FirstOrDefault();
     }
+
+    // The lowest rank is the best. A cache-only node comes last, because it may vanish at any time.
+    private static int RankOf(PingReply node) =>
+        node switch
+        {
+            { IsEligible: true } => 0,
+            { Voters: not null } => 1,
+            _ => 2,
+        };
 
     private static bool HasReplied(MasterId master, FailureDetector detector) =>
         detector.Replies.GetValueOrDefault(master.Name)?.Id == master;

@@ -117,7 +117,8 @@ public static class DiststoreGrainsExtensions
             options.DefunctSiloCleanupPeriod = TimeSpan.FromMinutes(10);
 
             // By default Orleans evicts a silo that has been joining for five minutes. The start time comes from the
-            // joining silo's clock, so a silo whose clock is five minutes behind would be evicted at once.
+            // joining silo's clock, so a silo whose clock is five minutes behind would be evicted at once. A silo that
+            // is killed while it joins needs no such rule, because the others probe it like an active one.
             options.EvictWhenMaxJoinAttemptTimeExceeded = false;
         });
 }

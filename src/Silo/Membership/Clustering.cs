@@ -12,7 +12,7 @@ namespace Diststore.Silo.Membership;
 /// <summary>
 /// Gives access to the cluster metadata: the membership and the masters' view. All nodes of the process share it.
 /// </summary>
-internal abstract class Clustering(MetadataClient metadata, Func<string?>? voterAddress = null) : IAsyncDisposable
+internal abstract class Clustering(MetadataClient metadata, Roster? roster = null) : IAsyncDisposable
 {
     private readonly MetadataViewStorage _views = new(metadata, TimeProvider.System);
 
@@ -25,7 +25,7 @@ internal abstract class Clustering(MetadataClient metadata, Func<string?>? voter
     public virtual string? VoterProblem => null;
 
     /// <summary>The nodes that are down, and the names of the voters.</summary>
-    public Roster Roster { get; } = new(voterAddress);
+    public Roster Roster { get; } = roster ?? new Roster();
 
     /// <summary>
     /// Starts the voter of this process. Without <c>Cluster:Join</c>, the cluster has only this voter, which keeps its

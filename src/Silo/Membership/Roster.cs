@@ -7,7 +7,8 @@ namespace Diststore.Silo.Membership;
 /// The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.
 /// </summary>
 /// <param name="voterAddress">Returns the address of the voter in this process, or null.</param>
-public sealed class Roster(Func<string?>? voterAddress = null)
+/// <param name="isEligible">The setting <c>Masters:Eligible</c> of this process.</param>
+public sealed class Roster(Func<string?>? voterAddress = null, bool isEligible = true)
 {
     private volatile MembershipDocument _table = MembershipDocument.Empty;
 
@@ -15,6 +16,11 @@ public sealed class Roster(Func<string?>? voterAddress = null)
     /// The address of the voter in this process. <see cref="MetadataMembershipTable"/> stores it in the silo's row.
     /// </summary>
     public string? VoterAddress => voterAddress?.Invoke();
+
+    /// <summary>
+    /// True if this node may become a master. <see cref="MetadataMembershipTable"/> stores that in the silo's row.
+    /// </summary>
+    public bool IsEligible => isEligible;
 
     /// <summary>The nodes that are down.</summary>
     public IReadOnlyList<DownNode> Down =>

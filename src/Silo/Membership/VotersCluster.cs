@@ -9,7 +9,10 @@ namespace Diststore.Silo.Membership;
 
 /// <summary>A cluster of several processes. The processes that Cluster:Join lists are the voters.</summary>
 internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
-    : Clustering(voter.Metadata, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
+    : Clustering(
+        voter.Metadata,
+        new Roster(() => voter.Report.Own ?? $"{settings.Voter.Endpoint}", settings.Masters.Eligible)
+    )
 {
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 

@@ -151,17 +151,23 @@ public sealed class MetadataMembershipTable(
         }
     }
 
-    private static MembershipDocument Parse(MetadataDocument document) =>
-        document.Content.Length == 0
-            ? MembershipDocument.Empty
-            : JsonSerializer.Deserialize(document.Content, VoterJson.Default.MembershipDocument)!;
+    private async Task<(MetadataDocument Stored, MembershipDocument Document)> GetDocumentAsync()
+    {
+        MetadataValue value = await metadata.GetAsync();
+        MetadataDocument stored = value.Membership;
+        MembershipDocument document =
+            stored.Content.Length == 0
+                ? MembershipDocument.Empty
+                : JsonSerializer.Deserialize(stored.Content, VoterJson.Default.MembershipDocument)!;
+        string[] voterAddresses = [.. value.Voters.All.Select(static voter => voter.Address)];
+        return (stored, document with { VoterAddresses = voterAddresses });
+    }
 
     private static string ETagOf(MetadataDocument document) => $"{document.Tag:N}";
 
     private async Task<MembershipTableData> ReadAsync(Func<MembershipRow, bool> isWanted)
     {
-        MetadataDocument stored = (await metadata.GetAsync()).Membership;
-        MembershipDocument document = Parse(stored);
+        (MetadataDocument stored, MembershipDocument document) = await GetDocumentAsync();
         roster?.OnRead(document);
         IAmAliveTable aliveReports = await metadata.GetIAmAliveTableAsync();
         Dictionary<string, DateTime> reportTimes = aliveReports.Latest.ToDictionary(
@@ -198,14 +204,16 @@ public sealed class MetadataMembershipTable(
 
     private async Task<bool> WriteAsync(MembershipEntry entry, TableVersion version, bool isInsert)
     {
-        MetadataDocument stored = (await metadata.GetAsync()).Membership;
-        MembershipDocument document = Parse(stored);
+        (MetadataDocument stored, MembershipDocument document) = await GetDocumentAsync();
         var row = MembershipRow.Of(entry);
 
         // Orleans sets the status Stopping only if a silo stops without an orderly shutdown. HasFailed records that,
         // and stays set when a later write of the row changes the status to Dead.
-        bool wasMarkedAsFailed = document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed);
-        row = row with { HasFailed = wasMarkedAsFailed || row.Status == SiloStatus.Stopping };
+        MembershipRow? former = Array.Find(document.Rows, other => other.Silo == row.Silo);
+        row = row with { HasFailed = former?.HasFailed == true || row.Status == SiloStatus.Stopping };
+
+        // Orleans' row has no field for the eligibility. A silo inserts only its own row, but any silo may update it.
+        row = row with { IsIneligible = former?.IsIneligible ?? roster?.IsEligible == false };
 
         // Orleans' row has no field for the address of the silo's voter, so the field Role holds that address.
         // Roster.WithNames uses it to find the node name of each voter. A silo inserts only its own row, so the voter
@@ -237,8 +245,8 @@ public sealed class MetadataMembershipTable(
     {
         while (true)
         {
-            MetadataDocument stored = (await metadata.GetAsync()).Membership;
-            MembershipDocument? edited = edit(Parse(stored));
+            (MetadataDocument stored, MembershipDocument document) = await GetDocumentAsync();
+            MembershipDocument? edited = edit(document);
             if (edited is null)
             {
                 return;
@@ -276,13 +284,18 @@ internal sealed record MembershipDocument(
 
     private static readonly TimeSpan MaxDownTime = TimeSpan.FromDays(1);
 
+    /// <summary>The addresses of the voters at the time of the read. They are not stored in this document.</summary>
+    [JsonIgnore]
+    public string[] VoterAddresses { get; init; } = [];
+
     /// <summary>
     /// Finds the nodes that have failed or were declared dead within the last day, and have not come back. Returns the
-    /// newest row of each. A node has one row for each of its incarnations.
+    /// newest row of each. A node has one row for each of its incarnations. A cache-only node is never down, because
+    /// the cluster loses nothing with it.
     /// </summary>
     public IEnumerable<MembershipRow> FindDown(DateTime now)
     {
-        // If a process is killed while it joins, its row has the status Joining for ever.
+        // A node that is still joining has not come back yet.
         IEnumerable<MembershipRow> joined = Rows.Where(static row => row.Status != SiloStatus.Joining);
 
         // The rows are in the order in which they were written, so a node's last row is its newest. Sorting them by
@@ -294,10 +307,12 @@ internal sealed record MembershipDocument(
 
         return lastRowsOfDeadNodes
             .Where(row => row.Votes.Length > 0 && now - row.DeadSince < MaxDownTime)
-            .Where(static row => !HasShutDownOrderly(row))
+            .Where(row => !HasShutDownOrderly(row) && !IsCacheOnly(row))
             .OrderBy(static row => row.DeadSince)
             .TakeLast(MaxDownNodes);
     }
+
+    private bool IsCacheOnly(MembershipRow row) => row.IsIneligible && !VoterAddresses.Contains(row.Role);
 
     // Returns true if the silo has shut down in an orderly way. Orleans records such a shutdown as a vote of the silo
     // that the silo itself is dead. A silo that has failed can have such a vote too, so HasFailed must be false.
@@ -333,6 +348,10 @@ internal sealed record MembershipRow(
     /// <summary>True if the silo has stopped itself without an orderly shutdown.</summary>
     [JsonPropertyName("hasFailed")]
     public bool HasFailed { get; init; }
+
+    /// <summary>True if the node has <c>Masters:Eligible=false</c>.</summary>
+    [JsonPropertyName("isIneligible")]
+    public bool IsIneligible { get; init; }
 
     /// <summary>The time of the last vote for the silo's death.</summary>
     [JsonIgnore]

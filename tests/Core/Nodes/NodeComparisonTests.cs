@@ -5,7 +5,7 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Tests.Nodes;
 
-/// <summary>Wrong clocks and small disks.</summary>
+/// <summary>Wrong clocks, small disks and too few voters.</summary>
 public sealed class NodeComparisonTests
 {
     private const long Plenty = 1L << 40;
@@ -47,6 +47,27 @@ public sealed class NodeComparisonTests
                 ])
                 .Split(", so")[0]
         );
+
+    [Theory]
+    [InlineData(3, 1, 0, "n0: this is the only voter of 3 nodes")]
+    [InlineData(3, 1, 2, "n0: this is the only voter of 3 nodes")]
+    [InlineData(2, 1, 1, "")]
+    [InlineData(4, 3, 0, "")]
+    public void Three_nodes_need_more_than_one_voter(int nodes, int voters, int primary, string expected)
+    {
+        VoterStatus[] statuses = [.. Enumerable.Range(0, voters).Select(static n => new VoterStatus($"v{n}", true))];
+        IEnumerable<PingReply> replies = Enumerable
+            .Range(0, nodes)
+            .Select(number =>
+                Node(number) with
+                {
+                    Role = number == primary ? NodeRole.Primary : NodeRole.Cache,
+                    Voters = number < voters ? new VoterReport(1, statuses) : null,
+                }
+            );
+
+        Assert.Equal(expected, Warnings([.. replies]).Split(", so")[0]);
+    }
 
     private static string Warnings(PingReply[] all) => string.Join('\n', NodeComparison.WarningsOf(all));
 

@@ -33,6 +33,9 @@ internal sealed class SimNodeConnection : INodeConnection<SimNodeConnection>
 
     public long ReceivedAt { get; private set; }
 
+    /// <summary>The number of members in all replies to polls so far.</summary>
+    public int MembersSent { get; private set; }
+
     public async Task<T> CallAsync<T>(Func<Node, ValueTask<T>> call)
     {
         T reply = await _network.CallAsync(_gateway, _machine.Name, (Node node) =>
@@ -49,12 +52,14 @@ internal sealed class SimNodeConnection : INodeConnection<SimNodeConnection>
         return reply;
     }
 
-    public Task<MemberList> PollAsync(long knownEpoch) =>
+    public Task<MemberList> PollAsync(long knownEpoch, long? knownVersion) =>
         CallAsync(async node =>
         {
             ResponderState state = await node.WaitForViewAsync(knownEpoch);
             SimMembership.Snapshot known = _network.Membership.KnownTo(node.Name);
-            return new MemberList(known.Version, known.Members, state);
+            MemberList reply = new MemberList(known.Version, known.Members, state).WithoutKnownMembers(knownVersion);
+            MembersSent += reply.Members.Length;
+            return reply;
         });
 
     public SimNodeConnection GetNode(string name) => name == _machine.Name ? this : throw new NotSupportedException();

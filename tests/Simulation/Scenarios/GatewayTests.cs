@@ -39,6 +39,25 @@ public sealed class GatewayTests
         Assert.Equal(Linked.Order(), asked.Order());
     }
 
+    [Fact]
+    public void It_gets_the_members_only_after_they_have_changed()
+    {
+        Start(nodes: 4);
+        NodeLink<SimNodeConnection> link = Gateway.Pool.Links.Single(link => link.Name == Primary.Name);
+        int before = CountMembersSent();
+
+        _cluster.RunFor(5 * Second);
+        Assert.Equal((before, 4), (CountMembersSent(), link.List!.Members.Length));
+
+        _cluster.Kill(_cluster.Nodes.Except(_cluster.Masters).First(), TimeSpan.FromHours(1));
+        _cluster.RunFor(20 * Second);
+        Assert.Equal((before + 3, 3), (CountMembersSent(), link.List!.Members.Length));
+
+        // The call only reads the counter of the connection, and sends nothing.
+        int CountMembersSent() =>
+            Await(link.CallAsync(static node => Task.FromResult(node.MembersSent), Second).AsTask()).Reply;
+    }
+
     [Theory, MemberData(nameof(Seeds))]
     public void A_write_with_a_key_is_done_once_if_the_primary_is_killed_or_frozen(int seed)
     {
@@ -95,7 +114,7 @@ public sealed class GatewayTests
         SimNode cache = _cluster.Nodes.Except(_cluster.Masters).First();
         cache.Scheduler.Pause();
         NodeLink<SimNodeConnection> link = Gateway.Pool.Links.Single(link => link.Name == cache.Name);
-        Gateway.Scheduler.Post(async () => await link.CallAsync(node => node.PollAsync(0), GatewayTimeouts.Call));
+        Gateway.Scheduler.Post(async () => await link.CallAsync(node => node.PollAsync(0, null), GatewayTimeouts.Call));
 
         _cluster.Network.Membership.Remove(cache.Name);
 

@@ -53,6 +53,20 @@ public sealed class RegistryHostTests
     }
 
     [Theory]
+    [InlineData("a master")]
+    [InlineData("node-0")]
+    public void The_registry_prefers_an_eligible_node_to_one_with_a_lower_name(string start)
+    {
+        SimCluster cluster = Start(nodes: 4, ineligible: "node-0");
+        string[] names = NamesByRole(cluster);
+        cluster.Registries[0].MoveTo(start == "a master" ? names[Secondary] : start);
+
+        cluster.RunFor(Settling);
+
+        Assert.Equal(names[Third..].Single(static name => name != "node-0"), PlaceOfRegistry(cluster));
+    }
+
+    [Theory]
     [Trait("Category", "long")]
     [InlineData(3)]
     [InlineData(4)]

@@ -3,11 +3,14 @@ using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Model.Health;
 
-/// <summary>Compares the clocks and the disks of the nodes. Pure functions of one round of pings.</summary>
+/// <summary>Compares the clocks, disks and voters of the nodes. Pure functions of one round of pings.</summary>
 internal static class NodeComparison
 {
     /// <summary>The free bytes below which a disk counts as full.</summary>
     private const long MinFreeBytes = 16 << 20;
+
+    /// <summary>The number of nodes from which a cluster can have enough voters to survive the loss of one.</summary>
+    private const int MinNodesForSeveralVoters = 3;
 
     /// <summary>
     /// The largest difference of clocks that is accepted. The nodes read their clocks at different moments of a round
@@ -25,7 +28,7 @@ internal static class NodeComparison
         PingReply? primary = all.FirstOrDefault(static node => node.Role == NodeRole.Primary);
         long primaryDataBytes = primary?.Details.LiveBytes ?? 0;
         // medianNode is null only if there are no replies, and the lambda then never runs.
-        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes));
+        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes)).Concat(WarnOfOnlyVoter(all));
     }
 
     /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
@@ -46,6 +49,16 @@ internal static class NodeComparison
         string[] reported = node.Details.Warnings ?? [];
         IEnumerable<string> found = Compare(node, medianNode, primaryDataBytes);
         return reported.Concat(found).Select(warning => $"{node.Id.Name}: {warning}");
+    }
+
+    private static IEnumerable<string> WarnOfOnlyVoter(IReadOnlyCollection<PingReply> all)
+    {
+        PingReply? onlyVoter = all.FirstOrDefault(static node => node.Voters?.Voters.Length == 1);
+        if (onlyVoter is not null && all.Count >= MinNodesForSeveralVoters)
+        {
+            yield return $"{onlyVoter.Id.Name}: this is the only voter of {all.Count} nodes, so without it no node can "
+                + "start and no master can be replaced; add two voters with 'diststore voters add'";
+        }
     }
 
     // Returns the node with the median clock. With an even number of nodes, it takes the earlier of the two middle

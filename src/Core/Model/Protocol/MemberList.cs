@@ -7,7 +7,9 @@ namespace Diststore.Core.Model.Protocol;
 /// <param name="Version">
 /// The version of the membership. It rises with each change, and begins anew only if the cluster metadata does.
 /// </param>
-/// <param name="Members">All nodes that are not declared dead. Names are unique.</param>
+/// <param name="Members">
+/// All nodes that are not declared dead. Names are unique. Empty on the network if the poll has named this version.
+/// </param>
 /// <param name="Responder">The responding node.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberlist")]
 public sealed record MemberList(
@@ -18,6 +20,21 @@ public sealed record MemberList(
 {
     /// <summary>The time for which a node waits for a new view before it replies to a poll.</summary>
     public static readonly TimeSpan PollWait = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>
+    /// The version that the next poll names. It is null while an endpoint is missing, because the node can learn an
+    /// endpoint without a new version.
+    /// </summary>
+    public long? KnownVersion => Members.All(static member => member.Endpoint is not null) ? Version : null;
+
+    /// <summary>Returns the reply that a node sends: without the members, if the gateway has them already.</summary>
+    public MemberList WithoutKnownMembers(long? knownVersion) =>
+        Version == knownVersion ? this with { Members = [] } : this;
+
+    /// <summary>Returns the reply with the members that the node has left out.</summary>
+    /// <param name="known">The former reply of the same node, whose <see cref="KnownVersion"/> the poll named.</param>
+    public MemberList WithKnownMembers(MemberList? known) =>
+        Version == known?.KnownVersion ? this with { Members = known.Members } : this;
 }
 
 /// <summary>A node of the cluster, in its current incarnation.</summary>
