@@ -99,7 +99,8 @@ page diststore-gateway 8 "the HTTP API of a Diststore cluster, from outside of i
 doc=usr/share/doc/diststore
 "$root/packaging/notices.sh" "$published" | zipped "$doc/THIRD-PARTY-NOTICES.gz"
 zipped "$doc/settings.md.gz" <"$root/docs/reference/settings.md"
-put "$doc/examples/diststore.json" <"$root/docs/reference/settings.example.json"
+put "$doc/examples/all-settings.json" <"$root/docs/reference/settings.example.json"
+for name in diststore gateway; do put "$doc/examples/$name.json" <"$here/$name.json"; done
 zipped "$doc/CHANGELOG.md.gz" <"$root/CHANGELOG.md"
 filled copyright "COPYRIGHT=$(grep '^Copyright' "$root/LICENSE" | sed 's/ (c)//; s/^Copyright/Copyright:/')" \
   "LICENSE=$(sed -e '1,/^Copyright/d' -e 's/^$/./' -e 's/^/ /' "$root/LICENSE" | sed '1d')" | put "$doc/copyright"
@@ -109,10 +110,9 @@ say "archive"
 tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" \
   --transform="s|^usr|diststore-$version|S" -czf "${package%.deb}.linux.tar.gz" usr
 
-say "settings, services"
+say "services"
 install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
 install -m 755 "$here/planned-restart" "$lib/planned-restart"
-for name in diststore gateway; do put "etc/diststore/$name.json" <"$here/$name.json"; done
 maintainer=$(sed -n 's/^Maintainer: //p' "$here/control")
 printf 'diststore (%s) stable; urgency=medium\n\n  * What is new is in CHANGELOG.md.gz.\n\n -- %s  %s\n' \
   "$version" "$maintainer" "$(date -uR -d "@$SOURCE_DATE_EPOCH")" | zipped "$doc/changelog.gz"

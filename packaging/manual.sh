@@ -11,35 +11,42 @@ preformatted() {
   printf '.fi\n'
 }
 
+# commands TITLE PROGRAM...: prints a section for each command of the program, followed by those of its subcommands.
+commands() {
+  local title=$1 command
+  shift
+  while read -r command; do
+    "$@" "$command" --help </dev/null | preformatted "$title $command"
+    commands "$title $command" "$@" "$command"
+  done < <("$@" --help </dev/null | awk '/^Commands:/ { on = 1; next } on && !NF { on = 0 } on && /^  [a-z]/ { print $1 }')
+}
+
 # manual NAME SECTION VERSION DATE SUMMARY PROGRAM...: prints the page. The help of each command follows that of the
 # program.
 manual() {
-  local name=$1 section=$2 version=$3 date=$4 summary=$5 help command
+  local name=$1 section=$2 version=$3 date=$4 summary=$5
   shift 5
-  help=$("$@" --help </dev/null)
   printf '.TH "%s" "%s" "%s" "Diststore %s" "Diststore"\n' "$(as_roff <<<"${name^^}")" "$section" "$date" "$version"
   printf '.SH NAME\n%s \\- %s\n' "$(as_roff <<<"$name")" "$(as_roff <<<"$summary")"
-  preformatted DESCRIPTION <<<"$help"
-  while read -r command; do
-    "$@" "$command" --help </dev/null | preformatted "$name $command"
-  done < <(awk '/^Commands:/ { on = 1; next } on && !NF { on = 0 } on && /^  [a-z]/ { print $1 }' <<<"$help")
+  "$@" --help </dev/null | preformatted DESCRIPTION
+  commands "$name" "$@"
   cat <<'END'
 .SH FILES
 .TP
 .I /etc/diststore/diststore.json
-The settings of this machine's node, with explanations.
+The settings of this machine's node. The service starts only if this file exists.
 .TP
 .I /etc/diststore/gateway.json
-The settings of this machine's gateway.
+The settings of this machine's gateway. The service starts only if this file exists.
 .TP
 .I /etc/diststore/secrets
-A folder for files with secrets.
+The cluster key, the access tokens and the admin token.
 .TP
 .I /usr/share/doc/diststore/settings.md.gz
 All settings, with their defaults.
 .TP
-.I /usr/share/doc/diststore/examples/diststore.json
-A file with all settings of a node.
+.I /usr/share/doc/diststore/examples
+Examples for settings that are written by hand.
 .SH "SEE ALSO"
 .BR diststore (1),
 .BR diststored (8),

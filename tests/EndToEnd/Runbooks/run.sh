@@ -28,14 +28,13 @@ on() { nsenter --net="/run/netns/$id-$1" --uts="$work/names/$1" chroot "$work/$1
 make_package() {
   local debian=$root/packaging/debian stage=$work/stage project lib
   lib=$stage/usr/lib/diststore
-  mkdir -p "$lib" "$stage"/{DEBIAN,usr/bin,etc/diststore,etc/init.d}
+  mkdir -p "$lib" "$stage"/{DEBIAN,usr/bin,etc/init.d}
   for project in Cli Gateway Silo; do cp -r "$root/src/$project/bin/$build/net10.0/." "$lib"; done
   mv "$lib/Diststore.Silo" "$lib/diststored"
   mv "$lib/Diststore.Gateway" "$lib/diststore-gateway"
   install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
   install -m 755 "$debian/planned-restart" "$lib/planned-restart"
   for project in diststore diststored diststore-gateway; do ln -s "../lib/diststore/$project" "$stage/usr/bin/$project"; done
-  cp "$debian"/{diststore,gateway}.json "$stage/etc/diststore"
   sed 's/@NAME@/diststored/; s/@DESCRIPTION@/Diststore node/; s/@CONFIG@/diststore.json/' "$debian/init" >"$stage/etc/init.d/diststored"
   sed 's/@NAME@/diststore-gateway/; s/@DESCRIPTION@/Diststore gateway/; s/@CONFIG@/gateway.json/' "$debian/init" >"$stage/etc/init.d/diststore-gateway"
   install -m 755 "$debian"/{postinst,prerm,postrm} "$stage/DEBIAN"
