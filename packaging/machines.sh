@@ -9,6 +9,7 @@ machines=()
 # The hub connects the machines with a bridge.
 declare -A address=([hub]=192.0.2.1 [a]=192.0.2.11 [b]=192.0.2.12 [c]=192.0.2.13)
 address+=([lone]=192.0.2.14 [booted]=192.0.2.15 [gateway]=192.0.2.16 [ten]=192.0.2.17 [unpacked]=192.0.2.18)
+address+=([web]=192.0.2.19 [first]=192.0.2.21 [second]=192.0.2.22 [last]=192.0.2.23)
 
 # running_in NAME: prints the ids of all processes of a machine.
 running_in() {

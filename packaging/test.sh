@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the archive and installs the package in clean Debian roots. Tests a single node, its upgrade and its removal. Then
-# it tests a machine that boots systemd, and a cluster of three machines and a gateway: it kills one node, and upgrades
-# all under load. At the exit it removes everything that it created.
+# it tests a machine that boots systemd, the clusters of test-clusters.sh, and settings that are written by hand. At the
+# exit it removes everything that it created.
 #
 #   packaging/test.sh [--small] [PACKAGE]      builds the package unless one is named; --small tests the single node only
 #
@@ -19,9 +19,13 @@ base=${PACKAGE_ROOT:-$work/base}
 left_out=
 # shellcheck source=packaging/machines.sh
 . "$folder/machines.sh"
+# shellcheck source=packaging/test-setup.sh
+. "$folder/test-setup.sh"
+# shellcheck source=packaging/test-clusters.sh
+. "$folder/test-clusters.sh"
 
 need debootstrap:debootstrap ip:iproute2 curl:curl socat:socat lintian:lintian systemd-nspawn:systemd-container jq:jq \
-  redis-server:redis-server
+  redis-server:redis-server strace:strace iptables:iptables
 if [[ -z $package ]]; then
   step "building the package"
   package=$(DPKG_DEB_COMPRESSOR_TYPE=${DPKG_DEB_COMPRESSOR_TYPE:-gzip} "$folder/build.sh" 2>"$work/build.log")
@@ -41,8 +45,17 @@ unlisted=$(comm -23 "$work/installed" "$work/listed")
 [[ -s $work/installed && -z $unlisted ]] || fail "$materials lacks $unlisted"
 [[ $(grep -c '^pkg:npm/' "$work/listed") == 3 ]] || fail "$materials lacks the libraries of the dashboard"
 
-sed -i 's/^Version: .*/&+next/' "$work/next/DEBIAN/control"
-DPKG_DEB_COMPRESSOR_TYPE=none dpkg-deb --root-owner-group -b "$work/next" "$work/next.deb" >/dev/null
+# repack NAME SUFFIX: makes NAME.deb, whose version has this suffix.
+repack() {
+  sed -i "s/^Version: .*/Version: $version$2/" "$work/next/DEBIAN/control"
+  DPKG_DEB_COMPRESSOR_TYPE=none dpkg-deb --root-owner-group -b "$work/next" "$work/$1.deb" >/dev/null
+}
+version=$(dpkg-deb -f "$package" Version)
+repack next +next
+# Earlier packages had the settings as conffiles.
+install -D -m 644 -t "$work/next/etc/diststore" "$work"/next/usr/share/doc/diststore/examples/{diststore,gateway}.json
+printf '/etc/diststore/%s.json\n' diststore gateway >>"$work/next/DEBIAN/conffiles"
+repack earlier '~earlier'
 rm -rf "$work/next"
 make_base
 make_hub
@@ -52,7 +65,6 @@ machine unpacked
 [[ -z $(on unpacked find / -xdev -name libhostfxr.so -o -name 'libicu*') ]] || fail "the clean Debian has .NET or ICU"
 on unpacked tar -xz -C /opt <"${package%.deb}.linux.tar.gz"
 on unpacked useradd --create-home guest
-version=$(dpkg-deb -f "$package" Version)
 beside=(nsenter --net="/run/netns/$id-unpacked")
 as_guest=("${beside[@]}" chroot --userspec=guest:guest "$work/unpacked"
   /usr/bin/env -i --chdir=/home/guest "PATH=/opt/diststore-$version/bin")
@@ -91,20 +103,30 @@ diff <(tour 'block == "```console" && !/^\$ /' | any_node) <(any_node <<<"$print
 kill -TERM "$daemon"
 wait "$daemon" || fail "the archive's three nodes exited with $?"
 
-step "a single machine: it serves requests after the installation"
+step "a single machine: nothing runs before init"
 machine lone
 files_of lone >"$work/files"
-# First, another program uses the port.
-nsenter --net="/run/netns/$id-lone" socat TCP-LISTEN:8181,bind=127.0.0.1,reuseaddr,fork OPEN:/dev/null &
-other=$!
-until_ok 5 "a listener" nsenter --net="/run/netns/$id-lone" bash -c '</dev/tcp/127.0.0.1/8181'
 install_on lone "$package"
-has "$(<"$work/lone.log")" "diststored does not start"
+has "$(<"$work/lone.log")" "Run 'diststore init' to start a new cluster, or 'diststore join FILE'"
+for name in diststored diststore-gateway; do has "$(on lone service $name start)" "run 'diststore init' or 'diststore join'"; done
+[[ -z $(running_in lone) ]] || fail "a process runs without settings"
+
+step "init beside a Redis"
+beside=(nsenter --net="/run/netns/$id-lone")
+"${beside[@]}" redis-server --bind 127.0.0.1 --save '' --dir "$work" >"$work/redis.log" 2>&1 &
+other=$!
+until_ok 10 "Redis" "${beside[@]}" redis-cli PING
+exits 2 lone init
+said lone "port 6379"
+said lone "--redis-port"
+[[ -z $(on lone find /etc/diststore /var/lib/diststore -type f ! -name lock) ]] || fail "a refused init has written a file"
+exits 0 lone init --redis-port 6390
+said lone "diststored is ready"
 kill "$other"
-wait "$other" || true
-until_ok 10 "a node that starts once the port is free" on lone service diststored start >/dev/null
+wait "$other"
 on lone diststore put greeting hello >/dev/null
 [[ $(on lone diststore get greeting) == hello ]] || fail "a stored value cannot be read"
+has "$(REDISCLI_AUTH=$(<"$work/lone/etc/diststore/secrets/admin-token") "${beside[@]}" redis-cli -p 6390 GET greeting)" hello
 has "$(on lone diststore keys)" greeting
 has "$(on lone diststore cluster)" primary
 on lone diststore check --masters 1
@@ -119,6 +141,9 @@ kill -INT "$watch"
 wait "$watch" || fail "diststore watch exited with $?"
 for program in diststore diststored diststore-gateway; do has "$(on lone $program --version)" "$version"; done
 [[ $(on lone stat -c '%a %U' /var/lib/diststore /etc/diststore/secrets) == $'700 diststore\n2750 root' ]] || fail "wrong owner or mode of a folder"
+[[ $(on lone stat -c '%a %U %G' /etc/diststore/secrets/{cluster-key,tokens,admin-token}) == $'640 root diststore\n640 root diststore\n600 root diststore' ]] ||
+  fail "wrong owner or mode of a secret"
+hides_secrets lone
 
 step "systemd verifies the units"
 units=(/lib/systemd/system/diststored.service /lib/systemd/system/diststore-gateway.service)
@@ -199,8 +224,6 @@ if [[ $small ]]; then echo "package: passed after $SECONDS s"; exit 0; fi
 step "a machine that boots systemd, with the unit's restrictions, and its upgrade"
 machine booted
 install_on booted "$package"
-on booted diststore put greeting hello >/dev/null
-on booted service diststored stop >/dev/null
 umount "$work/booted/proc" # the container mounts its own
 in_groups 'mkdir "$id"; echo $$ >"$id/cgroup.procs"; exec "$@"' systemd-nspawn --quiet --register=no --keep-unit \
   --network-namespace-path="/run/netns/$id-booted" --machine="$id" -D "$work/booted" /lib/systemd/systemd </dev/null >"$work/systemd.log" 2>&1 &
@@ -219,7 +242,18 @@ done
 if [[ $left_out ]]; then
   echo "left out: $left_out"
 else
-  until_ok 90 "diststored is active" within systemctl is-active --quiet diststored
+  for name in diststored diststore-gateway; do
+    within systemctl start $name
+    [[ $(within systemctl show --value -p ActiveState $name) == inactive ]] || fail "systemd has started $name without settings"
+  done
+  within systemctl disable --quiet diststored
+  within diststore init >>"$work/booted.log" 2>&1 || fail "init under systemd"
+  within systemctl is-enabled diststored
+  until_ok 30 "diststored is active" within systemctl is-active --quiet diststored
+  within diststore put greeting hello >/dev/null
+  # The node leaves loopback, so init stops it and starts it again.
+  within diststore init "${address[booted]}" >>"$work/booted.log" 2>&1 || fail "a new address under systemd"
+  until_ok 30 "diststored is active again" within systemctl is-active --quiet diststored
   [[ $(within diststore get greeting) == hello ]] || fail "data is missing after a restart"
   cp "$work/next.deb" "$work/booted/root/next.deb"
   within dpkg -i /root/next.deb >>"$work/booted.log" 2>&1 || fail "the upgrade"
@@ -231,114 +265,33 @@ else
   if grep -iE 'watchdog|core-dump|status=' "$work/journal.log"; then fail "the journal shows an unexpected end of the unit"; fi
   within systemctl poweroff 2>/dev/null # it says that there is no bus
   wait "$container" || true
+  hides_secrets booted
 fi
 
-# set_on NAME FILE SETTING VALUE: uncomments a setting and sets its value.
-set_on() {
-  grep -q "^ *// \"$3\": " "$work/$1/etc/diststore/$2" || fail "$2 has no line for $3"
-  sed -i "s|^\( *\)// \"$3\": .*|\1\"$3\": \"$4\",|" "$work/$1/etc/diststore/$2"
-}
-api=http://${address[gateway]}:8080
-ask() { nsenter --net="/run/netns/$id-hub" curl -s -m 10 "$@"; }
-view() { ask "$api/v1/cluster"; }
-of_view() { view | grep -o "\"$1\":\"[^\"]*\"" | head -n 1 | cut -d'"' -f4; }
-two_masters() {
-  local masters
-  masters=$(view) && [[ $masters == *'"secondary":"'* && $masters == *'"writable":true'* && $masters == *'"role":"secondary"'* ]]
-}
+test_growth
+test_web_servers
+test_tokens
+test_failover
+test_upgrade
+hides_secrets a b c web gateway
+power_off a b c web gateway
+test_killed_join
+hides_secrets first second last
+power_off first second last
 
-step "three machines and a gateway"
-nodes=(a b c)
-join=${address[a]},${address[b]},${address[c]}
-starts=()
-for name in "${nodes[@]}"; do
-  machine "$name"
-  install_on "$name" "$package"
-  on "$name" service diststored stop >/dev/null
-  printf 'a secret that these three machines share\n' >"$work/$name/etc/diststore/secrets/cluster-key"
-  chmod 640 "$work/$name/etc/diststore/secrets/cluster-key"
-  on "$name" chgrp diststore /etc/diststore/secrets/cluster-key
-  # The host names of these machines are the same, so each node needs a name.
-  sed -i "s|\"Address\": \"127.0.0.1\"|\"Name\": \"$name\", \"Address\": \"${address[$name]}\"|; s|\"Join\": \"\"|\"Join\": \"$join\"|
-    s|\"Data\":|\"Security\": { \"ClusterKeyFile\": \"/etc/diststore/secrets/cluster-key\" },\n    &|" "$work/$name/etc/diststore/diststore.json"
-  # At the first start, the nodes wait for each other.
-  on "$name" service diststored start &
-  starts+=($!)
-done
-wait "${starts[@]}"
-machine gateway
-install_on gateway "$package"
-on gateway service diststored stop >/dev/null
-set_on gateway gateway.json Address "${address[gateway]}"
-set_on gateway gateway.json Join "$join"
-on a diststored --config /etc/diststore/diststore.json --gateway-key gateway >"$work/gateway/etc/diststore/secrets/cluster-key"
-chmod 640 "$work/gateway/etc/diststore/secrets/cluster-key"
-on gateway chgrp diststore /etc/diststore/secrets/cluster-key
-set_on gateway gateway.json ClusterKeyFile /etc/diststore/secrets/cluster-key
-on gateway service diststore-gateway start
-until_ok 60 "the gateway is ready" ask -fo /dev/null "$api/health/ready"
-until_ok 30 "the first write" ask -fo /dev/null -X PUT -d first "$api/v1/kv/first"
-until_ok 60 "two masters" two_masters
-for ((i = 1; i <= 200; i++)); do echo "url = $api/v1/kv/key-$i"; done >"$work/keys"
-ask -f -X PUT -d value -K "$work/keys" >/dev/null || fail "200 writes"
-
-killed=$(of_view primary)
-step "killing $killed, the primary"
-kill -KILL "$(<"$work/$killed/run/diststored.pid")"
-began=$SECONDS
-until_ok 30 "a write after the kill" ask -fo /dev/null -X PUT -d after "$api/v1/kv/after"
-echo "writes go on after $((SECONDS - began)) s, primary is $(of_view primary)"
-[[ $(ask "$api/v1/kv/key-200") == value ]] || fail "a key is gone"
-on "$killed" service diststored start
-until_ok 60 "two masters again" two_masters
-
-step "a package of a higher version, under load"
-# full_syncs: counts the full syncs in the logs.
-full_syncs() { cat "$work"/[abc]/var/log/diststore/diststored.log | grep -c 'Syncing from .*: Full' || true; }
-synced=$(full_syncs)
-((synced > 0)) || fail "the logs do not say that the first learner synced"
-load=()
-# ask_on FILE METHOD ARGUMENT...: sends fifty requests a second. Writes the status and time of each to the file.
-ask_on() {
-  nsenter --net="/run/netns/$id-hub" stdbuf -oL \
-    curl -s --rate 50/s -m 30 -o /dev/null -w "$2 %{http_code} %{time_total}\n" -X "$2" "${@:3}" >"$work/$1" &
-  load+=($!)
-}
-for client in 1 2 3 4; do
-  ask_on "writer-$client" PUT -d value "$api/v1/kv/load-$client-[1-100000]"
-  ask_on "reader-$client" GET "$api/v1/kv/key-[1-200]#[1-1000]"
-done
-masters="$(of_view primary) $(of_view secondary)"
-for name in "${nodes[@]}"; do
-  began=$SECONDS before=$(<"$work/$name/run/diststored.pid")
-  install_on "$name" "$work/next.deb"
-  [[ $(<"$work/$name/run/diststored.pid") != "$before" && ! -e /proc/$before ]] || fail "$name was not restarted"
-  [[ $(on "$name" dpkg-query -W -f '${Version} ${Status}' diststore) == *"+next install ok installed" ]] || fail "$name is not upgraded"
-  two_masters || fail "the upgrade of $name ended before there were two masters again"
-  echo "$name is upgraded in $((SECONDS - began)) s"
-done
-# answers: prints the number of responses of each client.
-answers() { for file in "$work"/{writer,reader}-?; do wc -l <"$file"; done; }
-all_go_on() { paste <(echo "$had") <(answers) | awk '$2 < $1 + 2 { exit 1 }'; }
-had=$(answers)
-until_ok 30 "answers for every client after the last upgrade" all_go_on
-kill "${load[@]}"
-cat "$work"/{writer,reader}-? >"$work/answers"
-awk '
-  { all[$1]++; if ($3 > slowest) slowest = $3 }
-  $2 !~ /^20/ { failed++; print > "/dev/stderr" }
-  END {
-    printf "%d writes, %d reads, %d failed, the slowest took %.1f s\n", all["PUT"], all["GET"], failed, slowest
-    exit failed > 0 || all["PUT"] < 100
-  }' "$work/answers" || fail "requests failed"
-[[ " $masters " == *" $(of_view primary) "* && " $masters " == *" $(of_view secondary) "* ]] || fail "the masters were $masters: $(view)"
-(($(full_syncs) == synced)) || fail "$(($(full_syncs) - synced)) full syncs during the upgrades"
-echo "no node needed a full sync"
+step "settings by hand survive the upgrade from a package that had them as conffiles"
+machine ten
+install_on ten "$work/earlier.deb"
+echo '// edited' >>"$work/ten/etc/diststore/diststore.json"
+on ten diststore put greeting hello >/dev/null
+cp -r "$work/ten/etc/diststore" "$work/by-hand"
+install_on ten "$package"
+diff -r "$work/by-hand" "$work/ten/etc/diststore" || fail "the upgrade has changed the settings"
+[[ $(on ten diststore get greeting) == hello ]] || fail "the node does not run after the upgrade"
+if on ten service diststore-gateway status >/dev/null; then fail "the upgrade has started the gateway"; fi
+on ten service diststored stop >/dev/null
 
 step "ten daemons on one machine, each with its own address, configured on the command line"
-machine ten
-install_on ten "$package"
-on ten service diststored stop >/dev/null
 declare -A daemon_of
 for number in {1..10}; do
   nsenter --net="/run/netns/$id-ten" chroot --userspec="$(stat -c %u:%g "$work/ten/var/lib/diststore")" "$work/ten" /usr/bin/env -i \
@@ -350,7 +303,7 @@ done
 # at NUMBER COMMAND...: runs a command against a node.
 at() { on ten diststore "${@:2}" --url "http://127.1.9.$1:8181"; }
 all_are_there() { at "$1" check --nodes "$2" >"$work/check"; }
-until_ok 120 "a first write" at 1 put greeting hello 2>"$work/first.log"
+until_ok 120 "a first write" at 1 put greeting hello 2>"$work/put.log"
 until_ok 120 "ten nodes, two of them masters" all_are_there 10 10
 cat "$work/check"
 for number in {1..10}; do [[ $(at "$number" get greeting) == hello ]] || fail "n$number has another greeting"; done
@@ -358,7 +311,7 @@ primary=$(at 1 cluster -o plain | awk -F '\t' '$2 == "primary" { print $1 }')
 kill -KILL "${daemon_of[$primary]}"
 began=$SECONDS
 left=$((${primary#n} % 10 + 1))
-until_ok 30 "a write after the kill" at "$left" put greeting again 2>"$work/second.log"
+until_ok 30 "a write after the kill" at "$left" put greeting again 2>"$work/put.log"
 echo "writes go on $((SECONDS - began)) s after $primary, the primary, was killed"
 [[ $(at $((left % 10 + 1)) get --strong greeting) == again ]] || fail "a write after the kill cannot be read"
 has_two_masters() { at "$1" cluster -o plain >"$work/check" && [[ $(grep -cP '\t(primary|secondary)\tup\t' "$work/check") == 2 ]]; }

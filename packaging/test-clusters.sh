@@ -1,0 +1,246 @@
+# shellcheck shell=bash disable=SC2154,SC2016
+# Sourced by test.sh. The tests with several machines. All but the last use one cluster, and build on each other. Its
+# nodes are a, b, c and the cache-only node web. The machines have the same host name, so each needs --name.
+
+node_a=http://${address[a]}:8181
+api=http://${address[gateway]}:8080
+
+ask() { nsenter --net="/run/netns/$id-hub" curl -s -m 10 -H "@$work/header" "$@"; }
+view() { ask "$api/v1/cluster"; }
+of_view() { view | grep -o "\"$1\":\"[^\"]*\"" | head -n 1 | cut -d'"' -f4; }
+two_masters() {
+  local masters
+  masters=$(view) && [[ $masters == *'"secondary":"'* && $masters == *'"writable":true'* && $masters == *'"role":"secondary"'* ]]
+}
+voters_at() { on "$1" diststore voters | grep -c '  voter  answers'; }
+pid_on() { cat "$work/$1/run/diststored.pid"; }
+
+new_machines() {
+  local name
+  for name; do
+    machine "$name"
+    install_on "$name" "$package"
+  done
+}
+
+# power_off NAME...: ends all processes of these machines, which leaves the processors to the next test.
+power_off() {
+  local name
+  for name; do running_in "$name" | xargs -r kill -KILL; done
+}
+
+# start_load URL: starts four writers and four readers.
+start_load() {
+  local client
+  load=()
+  for client in 1 2 3 4; do
+    ask_on "writer-$client" PUT -d value "$1/v1/kv/load-$client-[1-100000]"
+    ask_on "reader-$client" GET "$1/v1/kv/key-[1-200]#[1-1000]"
+  done
+}
+
+# ask_on FILE METHOD ARGUMENT...: sends fifty requests a second. Writes the status and time of each to the file.
+ask_on() {
+  nsenter --net="/run/netns/$id-hub" stdbuf -oL curl -s --rate 50/s -m 30 -H "@$work/header" -o /dev/null \
+    -w "$2 %{http_code} %{time_total}\n" -X "$2" "${@:3}" >"$work/$1" &
+  load+=($!)
+}
+
+# answers: prints the number of responses of each client.
+answers() { for file in "$work"/{writer,reader}-?; do wc -l <"$file"; done; }
+all_go_on() { paste <(echo "$1") <(answers) | awk '$2 < $1 + 2 { exit 1 }'; }
+
+# end_load: fails if a request has failed, or if a client gets no more answers.
+end_load() {
+  until_ok 30 "further answers for every client" all_go_on "$(answers)"
+  kill "${load[@]}"
+  wait "${load[@]}" || true
+  awk '
+    { all[$1]++; if ($3 > slowest) slowest = $3 }
+    $2 !~ /^20/ { failed++; print > "/dev/stderr" }
+    END {
+      printf "%d writes, %d reads, %d failed, the slowest took %.1f s\n", all["PUT"], all["GET"], failed, slowest
+      exit failed > 0 || all["PUT"] < 100
+    }' "$work"/{writer,reader}-? || fail "requests failed"
+}
+
+test_growth() {
+  step "a node with data leaves loopback, and grows to three voters under load"
+  local name process joins=()
+  new_machines a b c
+  exits 0 a init --name a
+  echo "Authorization: Bearer $(<"$work/a/etc/diststore/secrets/admin-token")" >"$work/header"
+  nsenter --net="/run/netns/$id-a" curl -fsS -H "@$work/header" -X PUT -d value 'http://127.0.0.1:8181/v1/kv/key-[1-200]' >/dev/null
+  exits 2 a join-file
+  said a "First run 'diststore init' with the addresses"
+  exits 0 a init "${address[a]}" "${address[b]}" "${address[c]}"
+  said a "The cluster waits for ${address[b]} and ${address[c]}"
+  until_ok 60 "a write at the new address" ask -fo /dev/null -X PUT -d first "$node_a/v1/kv/first"
+  start_load "$node_a"
+  for name in b c; do
+    join_file a | exits 0 "$name" join - --name "$name" &
+    joins+=($!)
+  done
+  for process in "${joins[@]}"; do wait "$process"; done
+  [[ $(voters_at b) == 3 ]] || fail "the joins did not complete the voters"
+  on c diststore check --nodes a,b,c --wait 2m
+  end_load
+}
+
+# block PORT, unblock PORT: the firewall of web drops the packets to this port, in both directions.
+block() { firewall --append "$1"; }
+unblock() { firewall --delete "$1"; }
+firewall() {
+  local chain protocol
+  for chain in INPUT OUTPUT; do
+    for protocol in tcp udp; do nsenter --net="/run/netns/$id-web" iptables "$1" $chain -p $protocol --dport "$2" -j DROP; done
+  done
+}
+
+test_web_servers() {
+  step "a gateway joins, and a cache-only node whose ports are blocked at first"
+  local name
+  new_machines gateway web
+  join_file a --gateway | exits 0 gateway join - --name gateway --address "${address[gateway]}"
+  said gateway "diststore-gateway is ready"
+  [[ $(ask "$api/v1/kv/key-200") == value ]] || fail "the gateway does not serve a key"
+  if on gateway service diststored status >/dev/null; then fail "a node runs beside the gateway"; fi
+  if grep -qFf "$work"/{a,gateway}/etc/diststore/secrets/cluster-key; then fail "the gateway has the cluster key"; fi
+
+  join_file a --cache-only >"$work/join-file"
+  block 12111
+  block 11111
+  exits 0 web join - --name web <"$work/join-file"
+  said web "${address[a]}  silent: the machine is off, or a firewall blocks the TCP port 12111"
+  said web "open it, and repeat this command"
+  unblock 12111
+  exits 3 web join - --timeout 10 <"$work/join-file"
+  said web "Check that the firewalls let all nodes reach each other, in both directions, on the TCP ports 11111"
+  unblock 11111
+  exits 0 web join - <"$work/join-file"
+  said web "diststored is ready"
+  [[ $(ask "http://${address[web]}:8181/v1/kv/key-200") == value ]] || fail "the cache-only node does not serve a key"
+  on a diststore check --nodes a,b,c,web --gateways 1 --wait 2m
+  [[ $(voters_at a) == 3 ]] || fail "a further machine has changed the voters"
+  for name in gateway web; do
+    if grep -rqFf "$work/a/etc/diststore/secrets/admin-token" "$work/$name/etc"; then fail "$name has the admin token"; fi
+  done
+}
+
+# spread: runs the commands that `token` has printed on a. The functions stand in for the programs of that machine.
+# shellcheck disable=SC2317,SC2329 # eval calls them
+spread() (
+  diststore() { traced a "$@" 2>>"$work/a.log"; }
+  ssh() {
+    local name
+    for name in "${!address[@]}"; do
+      if [[ ${address[$name]} == "$1" ]]; then exits 0 "$name" "${@:3}"; fi
+    done
+  }
+  eval "$(sed -n "/ ssh NODE /d; s/GATEWAY/${address[gateway]}/; s/CACHE-ONLY/${address[web]}/; /^  diststore /p" "$work/a.said")"
+)
+
+# answers_token NAME STATUS REPLY: succeeds if a machine answers the token of shop so, by HTTP and at its Redis port.
+answers_token() {
+  local port=8181 hub=(nsenter --net="/run/netns/$id-hub")
+  if [[ $1 == gateway ]]; then port=8080; fi
+  [[ $("${hub[@]}" curl -s -m 10 -o /dev/null -w '%{http_code}' --oauth2-bearer "$shop" "http://${address[$1]}:$port/v1/kv/key-1") == "$2" &&
+    $(REDISCLI_AUTH=$shop "${hub[@]}" timeout 10 redis-cli -h "${address[$1]}" GET key-1 2>&1) == *"$3"* ]]
+}
+warns_of_tokens() {
+  local status=0
+  on a diststore check >"$work/check.log" || status=$?
+  ((status == 1)) && grep -q 'a: the access tokens differ' "$work/check.log"
+}
+
+test_tokens() {
+  step "a token is created, and revoked"
+  local name shop
+  shop=$(traced a token create shop --role write 2>"$work/a.said")
+  echo "$shop" >>"$work/secrets"
+  cat "$work/a.said" >>"$work/a.log"
+  spread
+  for name in a b c web gateway; do until_ok 30 "$name accepts the token" answers_token "$name" 200 value; done
+  on a diststore check --wait 1m
+  exits 0 a token revoke shop
+  until_ok 30 "a warning of check" warns_of_tokens
+  cat "$work/check.log"
+  spread
+  for name in a b c web gateway; do until_ok 30 "$name refuses the token" answers_token "$name" 401 WRONGPASS; done
+  on a diststore check --wait 1m
+}
+
+test_failover() {
+  local killed began
+  killed=$(of_view primary)
+  step "killing $killed, the primary"
+  kill -KILL "$(pid_on "$killed")"
+  began=$SECONDS
+  until_ok 30 "a write after the kill" ask -fo /dev/null -X PUT -d after "$api/v1/kv/after"
+  echo "writes go on after $((SECONDS - began)) s, primary is $(of_view primary)"
+  [[ $(ask "$api/v1/kv/key-200") == value ]] || fail "a key is gone"
+  on "$killed" service diststored start
+  until_ok 60 "two masters again" two_masters
+}
+
+# full_syncs: counts the full syncs in the logs.
+full_syncs() { cat "$work"/[abc]/var/log/diststore/diststored.log | grep -c 'Syncing from .*: Full' || true; }
+
+test_upgrade() {
+  step "a package of a higher version, under load"
+  local synced masters name began before
+  synced=$(full_syncs)
+  ((synced > 0)) || fail "the logs do not say that the first learner synced"
+  start_load "$api"
+  masters="$(of_view primary) $(of_view secondary)"
+  for name in a b c web; do
+    began=$SECONDS before=$(pid_on "$name")
+    install_on "$name" "$work/next.deb"
+    [[ $(pid_on "$name") != "$before" && ! -e /proc/$before ]] || fail "$name was not restarted"
+    [[ $(on "$name" dpkg-query -W -f '${Version} ${Status}' diststore) == *"+next install ok installed" ]] || fail "$name is not upgraded"
+    two_masters || fail "the upgrade of $name ended before there were two masters again"
+    echo "$name is upgraded in $((SECONDS - began)) s"
+  done
+  end_load
+  [[ " $masters " == *" $(of_view primary) "* && " $masters " == *" $(of_view secondary) "* ]] || fail "the masters were $masters: $(view)"
+  (($(full_syncs) == synced)) || fail "$(($(full_syncs) - synced)) full syncs during the upgrades"
+  echo "no node needed a full sync"
+  on a diststore check --nodes a,b,c,web --gateways 1 --wait 2m
+}
+
+# Each join is the repeat of the one that was killed before it, and must get one step further.
+test_killed_join() {
+  step "the join that completes the voters is killed after each of its steps"
+  local count=0 file
+  new_machines first second last
+  exits 0 first init "${address[first]}" --name first
+  on first diststore put greeting hello >/dev/null
+  exits 0 first init "${address[first]}" "${address[second]}" "${address[last]}"
+  join_file first >"$work/join-file"
+  exits 0 second join - --name second <"$work/join-file"
+  said second "The cluster waits for ${address[last]}."
+  on last update-rc.d diststored disable
+  for file in cluster-key tokens admin-token; do
+    count=$((count + 1))
+    kill_join_at_rename last "$count" "secrets/$file"
+    hides_secrets last
+  done
+  kill_join_after last '*.partial --probe'
+  on last service diststored start >>"$work/last.log" # as at a boot
+  [[ -z $(running_in last) ]] || fail "a node has started before its settings were complete"
+  kill_join_at_rename last 4 diststore.json
+  kill_join_after last 'update-rc.d diststored enable'
+  kill_join_after last 'service diststored start*'
+  kill_join_after last '*diststore.json --probe'
+  kill_join_after last '*--voters show*'
+  [[ $(voters_at first) == 1 ]] || fail "the voters were complete before the last step"
+  kill_join_after last '*--voters add*'
+  exits 0 last join - --name last <"$work/join-file"
+  said last "diststored is ready"
+  [[ $(voters_at last) == 3 ]] || fail "the repeats did not complete the voters"
+  on last diststore check --nodes first,second,last --wait 2m
+  [[ $(on last diststore get greeting) == hello ]] || fail "data is missing after the repeats"
+  [[ $(running_in last | wc -l) == 1 ]] || fail "the repeats have started several processes"
+  has "$(ls "$work/last/etc/rc2.d")" S01diststored
+  [[ -z $(find "$work/last/etc/diststore" -name '*.partial') ]] || fail "an incomplete file is left"
+}
