@@ -13,12 +13,17 @@ public sealed partial class RunbookTests
     // This page of docs/guides runs on the same machines.
     private const string Guide = "move-from-redis";
 
+    // These sections begin with empty machines, so they do not run with the rest of their page.
+    private const string SingleNode = "first-cluster#a-single-node";
+    private const string Unattended = "first-cluster#with-cloud-init-or-ansible";
+
+    private static readonly string[] Growth = [SingleNode, "grow"];
+
     // In the order of the run. The last pages leave fewer nodes.
     private static readonly string[] Pages =
     [
         "first-cluster",
         Guide,
-        "grow",
         "connect-programs",
         "replace-a-dead-machine",
         "rotate-secrets",
@@ -50,15 +55,27 @@ public sealed partial class RunbookTests
         IEnumerable<string> pages = Directory
             .EnumerateFiles(Folder, "*.md")
             .Select(static file => Path.GetFileNameWithoutExtension(file));
+        string[] parts = [.. Pages, .. Growth, Unattended];
         Assert.Equal(
-            Pages.Order(StringComparer.Ordinal),
+            parts.Except([SingleNode, Unattended]).Order(StringComparer.Ordinal),
             pages.Append(Guide).Except(WithoutCommands).Order(StringComparer.Ordinal)
         );
-        Assert.All(Pages, static page => Assert.NotEmpty(Block.Of(page)));
+        Assert.All(parts, static part => Assert.NotEmpty(Block.Of(part)));
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task Every_command_works_as_written()
+    public Task Every_command_works_as_written() => RunAsync(Pages);
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public Task A_single_node_with_data_grows_while_a_client_counts() => RunAsync(Growth);
+
+    [SkippableTheory, Trait("Category", "nightly")]
+    [InlineData("at-once")]
+    [InlineData("reversed")]
+    public Task Machines_join_from_printed_files_in_any_order(string order) => RunAsync([Unattended], order);
+
+    // Runs pages, or sections of them, on empty machines.
+    private static async Task RunAsync(string[] parts, string order = "as-written")
     {
         Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);
         Skip.If(Programs.Find("dpkg-deb") is null, "the runbooks are for Debian");
@@ -68,12 +85,12 @@ public sealed partial class RunbookTests
         string steps = Directory.CreateDirectory(Path.Combine(directory.Path, "steps")).FullName;
         var shown = new List<(string Step, Block Block)>();
         foreach (
-            (string page, Block block, string machine) in Pages.SelectMany(static page =>
-                Block.Of(page).SelectMany(block => block.Machines.Select(machine => (page, block, machine)))
-            )
+            (Block block, string machine) in parts
+                .SelectMany(Block.Of)
+                .SelectMany(static block => block.Machines.Select(machine => (block, machine)))
         )
         {
-            string step = Path.Combine(steps, $"{shown.Count:000}.{page}.{machine}");
+            string step = Path.Combine(steps, $"{shown.Count:000}.{block.Part}.{machine}");
             await File.WriteAllTextAsync(
                 step,
                 Questions.Aggregate(block.Commands, static (text, question) =>
@@ -98,6 +115,7 @@ public sealed partial class RunbookTests
                 script,
                 Programs.Configuration,
                 steps,
+                order,
             ]
         );
         Assert.True(await run.WaitForExitAsync(TimeSpan.FromMinutes(20)) == 0, run.Tail(60));
@@ -112,14 +130,16 @@ public sealed partial class RunbookTests
     }
 
     /// <summary>A block of commands, and the output that the page shows below it.</summary>
+    /// <param name="Part">The page, with the section if that runs by itself.</param>
     /// <param name="Place">The file and the line.</param>
     /// <param name="Machines">The machines that the first line names.</param>
     /// <param name="Commands">The commands.</param>
     /// <param name="Output">The last lines of the output, or an empty string.</param>
-    private sealed partial record Block(string Place, string[] Machines, string Commands, string Output)
+    private sealed partial record Block(string Part, string Place, string[] Machines, string Commands, string Output)
     {
-        public static Block[] Of(string page)
+        public static Block[] Of(string part)
         {
+            string page = part.Split('#')[0];
             string file = page == Guide ? $"docs/guides/{page}.md" : $"docs/runbooks/{page}.md";
             string text = File.ReadAllText(Path.Combine(Programs.Root(), file));
             var blocks = Fences()
@@ -133,7 +153,10 @@ public sealed partial class RunbookTests
                         .Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];
                     Match machines = FirstLine().Match(commands);
                     Assert.True(machines.Success, $"{place} does not begin with '# on' and the names of machines");
+                    string heading = Headings().Matches(text[..match.Index]).LastOrDefault()?.Groups[1].Value ?? "";
+                    string section = $"{page}#{heading.Replace(' ', '-').ToLowerInvariant()}";
                     return new Block(
+                        section is SingleNode or Unattended ? section : page,
                         place,
                         Between().Split(machines.Groups[1].Value),
                         commands,
@@ -144,7 +167,7 @@ public sealed partial class RunbookTests
 
             // Otherwise a block with a misspelled language would never run.
             Assert.Equal(text.Split("```").Length - 1, blocks.Sum(static block => block.Output.Length > 0 ? 4 : 2));
-            return blocks;
+            return [.. blocks.Where(block => block.Part == part)];
         }
 
         /// <summary>
@@ -167,6 +190,9 @@ public sealed partial class RunbookTests
             RegexOptions.Multiline | RegexOptions.Singleline
         )]
         private static partial Regex Fences();
+
+        [GeneratedRegex("^## (.*)$", RegexOptions.Multiline)]
+        private static partial Regex Headings();
 
         [GeneratedRegex("^# on (.*)\n")]
         private static partial Regex FirstLine();

@@ -2,13 +2,14 @@
 # Runs the commands of docs/runbooks on test machines, which see only each other. RunbookTests starts it in namespaces
 # of its own, so that nothing is left when it ends.
 #
-#   unshare --mount --pid --fork --kill-child --mount-proc run.sh BUILD FOLDER
+#   unshare --mount --pid --fork --kill-child --mount-proc run.sh BUILD FOLDER [ORDER]
 #
 # BUILD is the configuration of the built programs. FOLDER has a file for each block of commands, in order, named
 # NUMBER.PAGE.MACHINE. Its output goes to the same name with .out. The first block that fails ends the run.
+# ORDER is as-written by default. With at-once or reversed, the first block makes join files, and the others are joins.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
-build=$1 steps=$(realpath "$2")
+build=$1 steps=$(realpath "$2") order=${3:-as-written}
 mkdir -p /run/netns
 for private in /run/netns /mnt; do mount -t tmpfs runbooks "$private"; done
 work=/mnt base=/
@@ -16,10 +17,14 @@ work=/mnt base=/
 . "$root/packaging/machines.sh"
 # shellcheck source=tests/EndToEnd/Runbooks/gateways.sh
 . "$root/tests/EndToEnd/Runbooks/gateways.sh"
+# shellcheck source=tests/EndToEnd/Runbooks/counter.sh
+. "$root/tests/EndToEnd/Runbooks/counter.sh"
 # Everything else ends with the namespaces.
 trap '(($? == 0)) || tail -n 12 "$work"/*/var/log/diststore/*.log' EXIT
-address=([hub]=10.0.0.1 [a]=10.0.0.11 [b]=10.0.0.12 [c]=10.0.0.13)
+address=([hub]=10.0.0.1 [a]=10.0.0.11 [b]=10.0.0.12 [c]=10.0.0.13 [d]=10.0.0.14 [e]=10.0.0.15)
 address+=([web]=10.0.0.21 [proxy]=10.0.0.30 [gw1]=10.0.0.31 [gw2]=10.0.0.32)
+clean+=(DOTNET_gcServer=0 DOTNET_TieredPGO=0)
+token='' # the access token that a block has printed last
 
 # on NAME COMMAND...: as in machines.sh, but the machine has a host name of its own, which is the name of its node.
 on() { nsenter --net="/run/netns/$id-$1" --uts="$work/names/$1" chroot "$work/$1" "${clean[@]}" "${@:2}"; }
@@ -48,16 +53,14 @@ make_package() {
 
 # boot NAME: starts an empty machine: a copy of this one without the product, with its own network.
 boot() {
-  local here=$work/$1 other
+  local here=$work/$1
   machine "$1"
   mount --rbind /dev "$here/dev"
   mount -t tmpfs runbooks "$here/root"
   mount -t tmpfs runbooks "$here/tmp"
   cp /etc/skel/.profile "$here/root"
   cp "$work"/diststore_0.3.0_*.deb "$here/tmp"
-  rm -rf "$here"/{etc,var/lib,var/log}/diststore "$here/usr/sbin/runlevel"
-  # An installation starts no service, because the pages restart it soon. packaging/test.sh tests that start.
-  printf '#!/bin/sh\nexit 101\n' >"$here/usr/sbin/policy-rc.d"
+  rm -rf "$here"/{etc,var/lib,var/log}/diststore "$here"/usr/sbin/{runlevel,policy-rc.d}
   if [[ ! -e $work/names/$1 ]]; then
     mkdir -p "$work/names"
     touch "$work/names/$1"
@@ -68,43 +71,47 @@ boot() {
   # The network has no package mirror. What the package needs is installed here, and apt is faster without lists.
   rm -rf "$here"/var/lib/apt/lists/* "$here"/var/cache/apt/*.bin
   echo 'APT::Install-Recommends "false";' >"$here/etc/apt/apt.conf.d/99runbooks"
-  # There is no systemd, and no SSH: each machine finds the files of the others in /machines.
+  # There is no systemd, and no SSH server.
   printf '#!/bin/sh\necho N 2\n' >"$here/usr/sbin/runlevel"
   cat >"$here/usr/local/bin/systemctl" <<'END'
 #!/bin/sh
 # systemctl ACTION [--now | --no-block] SERVICE
+# The form with --root is that of update-rc.d.
 for service; do :; done
-case $1 in enable) action=start ;; disable) action=stop ;; *) action=$1 ;; esac
-if [ "$2" = --no-block ]; then
-  trap '' HUP # the terminal may close before setsid has run
-  setsid service "$service" "$action" >/dev/null 2>&1 </dev/null &
-  exit
-fi
+case $1 in --root=*) exit ;; disable) action=stop ;; *) action=$1 ;; esac
+if [ "$2" = --no-block ]; then exec service "$service" "$action" --no-block; fi
 exec service "$service" "$action"
+END
+  cat >"$here/usr/local/bin/ssh" <<END
+#!/bin/bash
+# ssh ADDRESS WORD...: leaves this machine through the root of run.sh, and runs the words on the other one.
+$(declare -p address clean id work)
+$(declare -f on)
+END
+  cat >>"$here/usr/local/bin/ssh" <<'END'
+[[ / -ef /proc/1/root ]] || exec chroot /proc/1/root bash -c "$(<"$0")" ssh "$@"
+for name in "${!address[@]}"; do
+  [[ ${address[$name]} == "$1" ]] || continue
+  on "$name" sh -c "cd; ${*:2}" 2>&1 | cat # without a terminal
+  exit "${PIPESTATUS[0]}"
+done
+exit 255
 END
   cat >"$here/usr/local/bin/scp" <<'END'
 #!/bin/bash
-# scp FILE... root@ADDRESS:FOLDER
+# scp FILE... ADDRESS:FOLDER
+set -e
 to=${!#}
-to=${to#root@}
-cp "${@:1:$#-1}" "/machines/${to%%:*}/${to#*:}"
+for file in "${@:1:$#-1}"; do
+  ssh "${to%%:*}" "install -m $(stat -c %a "$file") /dev/stdin ${to#*:}/${file##*/}" <"$file"
+done
 END
-  chmod 755 "$here"/usr/local/bin/{systemctl,scp} "$here"/usr/sbin/{runlevel,policy-rc.d}
-  for other in "${machines[@]}"; do share "$1" "$other"; share "$other" "$1"; done
-}
-share() {
-  [[ $1 != "$2" ]] || return 0
-  local there=$work/$1/machines/${address[$2]}
-  mkdir -p "$there"
-  mount --bind "$work/$2" "$there"
-  mount --bind "$work/$2/tmp" "$there/tmp"
+  chmod 755 "$here"/usr/local/bin/{systemctl,ssh,scp} "$here/usr/sbin/runlevel"
 }
 
 # lose NAME: a machine fails for good, and an empty one takes its address.
 lose() {
-  local other
   running_in "$1" | xargs -r kill -KILL
-  for other in "${machines[@]}"; do umount --recursive --lazy "$work/$other/machines/${address[$1]}" 2>/dev/null || true; done
   umount --recursive --lazy "$work/$1"
   ip -n "$id-hub" link delete "to-$1"
   ip netns delete "$id-$1"
@@ -127,37 +134,20 @@ add_certificate() {
     "$work/a/etc/diststore/diststore.json"
 }
 
-# start_redis: Redis runs on the hub and has data. Node a gets a Redis port, and is empty.
+# start_redis: Redis runs on the hub and has data. The cluster is empty.
 start_redis() {
   local hub=(ip netns exec "$id-hub")
   "${hub[@]}" redis-server --bind "${address[hub]}" --protected-mode no --save '' --dir "$work" >"$work/redis.log" &
   until_ok 30 "Redis answers" "${hub[@]}" redis-cli -h "${address[hub]}" set greeting hello
-  on a bash -lc 'diststore delete greeting'
-  open_redis_port
+  on a diststore delete greeting
 }
 
-# stop_redis: leaves node a with the settings and the entry of the first page.
-stop_redis() {
-  ip netns exec "$id-hub" redis-cli -h "${address[hub]}" shutdown nosave
-  sed -i '/"Redis":/d' "$work/a/etc/diststore/diststore.json"
-  on a bash -lc 'diststore put greeting hello'
-}
-
-# add_collection: node a gets a Redis port, and a list that needs pages.
-add_collection() {
-  open_redis_port
-  redis_on_a rpush jobs:mail "$(seq -s ' ' 3000)"
-}
-open_redis_port() {
-  sed -i 's|^    "Data":|    "Redis": { "Port": 6379 },\n&|' "$work/a/etc/diststore/diststore.json"
-  on a service diststored restart
-}
-redis_on_a() { on a bash -lc "REDISCLI_AUTH=\$(cat \$DISTSTORE_TOKEN_FILE) redis-cli -e -h ${address[a]} $*"; }
+redis_on_a() { on a REDISCLI_AUTH="$(<"$work/a/etc/diststore/secrets/admin-token")" redis-cli -e "$@"; }
 
 # quarantine_store: node a quarantines its store, as if the others had lost its writes. The cluster loses two keys.
 quarantine_store() {
   local store=01234567-89ab-cdef-0123-456789abcdef marker=/var/lib/diststore/diststore.quarantine-2027-01-02T03-04-05Z
-  on a bash -lc 'diststore put order-17 paid'
+  on a diststore put order-17 paid
   on a service diststored stop
   printf '{"store":{"name":"","reason":"lost-writes","text":"it has applied acknowledged writes that the primary does not have",
     "at":"2027-01-02T03:04:05Z","storeId":"%s","timeline":"%s",
@@ -165,67 +155,120 @@ quarantine_store() {
     "keys":2,"bytes":0},"hasLocalEntries":true}' "$store" "$store" >"$work/a$marker"
   on a chown --reference=/var/lib/diststore "$marker"
   on a service diststored start
-  on a bash -lc 'diststore delete order-17 && diststore delete jobs:mail'
+  on a diststore delete order-17
+  on a diststore delete jobs:mail
 }
 
 # reset_masters: makes a the primary and b the secondary again, as the next page shows them.
 reset_masters() {
   local masters
   for _ in {1..6}; do
-    masters=$(on a bash -lc 'diststore check --nodes a,b,c --wait 2m' || true)
+    masters=$(on a diststore check --nodes a,b,c --wait 2m || true)
     case $masters in
       *"a is the primary, b the secondary"*) return ;;
-      *"c is the primary"* | *"c the secondary"*) on a bash -lc 'diststore step-down c' ;;
-      *) on a bash -lc 'diststore step-down b' ;;
+      *"c is the primary"* | *"c the secondary"*) on a diststore step-down c ;;
+      *) on a diststore step-down b ;;
     esac
   done
   fail "a and b are not the masters: $masters"
 }
 
-# Runs a block after a login, in a terminal, because its output looks different without one.
-terminal=(TERM=dumb NO_COLOR=1 DOTNET_gcServer=0 DOTNET_TieredPGO=0
-  script --quiet --return --command 'stty cols 130; cd; timeout --foreground 300 bash -leo pipefail /run/step' /dev/null)
+# prepare PAGE: does what has happened before an operator opens that page.
+prepare() {
+  case $1 in
+    move-from-redis) start_redis ;;
+    replace-a-dead-machine) lose b ;;
+    rotate-secrets) add_certificate ;;
+    back-up-and-restore) redis_on_a rpush jobs:mail {1..3000} ;; # a list that needs pages
+    lost-writes) quarantine_store ;;
+    upgrade)
+      [[ $(redis_on_a lindex jobs:mail 2999) == 3000 ]] || fail "the list was not recovered"
+      reset_masters
+      rm "$work"/[abc]/tmp/diststore_*.deb
+      cp "$work"/diststore_0.4.0_*.deb "$work/a/tmp"
+      ;;
+    lost-voters)
+      on b service diststored stop
+      on a diststore put greeting "only a has this"
+      lose a
+      on b service diststored start --no-block
+      ;;
+  esac
+}
+
+# finish PAGE: tests what the page has set up, and what it describes without a block.
+finish() {
+  case $1 in
+    first-cluster) count_through_failover ;;
+    move-from-redis) ip netns exec "$id-hub" redis-cli -h "${address[hub]}" shutdown nosave ;;
+    connect-programs)
+      test_gateway_failures
+      stop_gateways
+      ;;
+    grow)
+      stop_counter
+      [[ $(on a diststore get greeting --strong --url "http://${address[c]}:8181" \
+        --token-file /etc/diststore/secrets/admin-token) == hello ]] || fail "the single node's data is lost"
+      [[ ! -e $work/e/etc/diststore/secrets/admin-token ]] || fail "the cache-only node has the admin token"
+      ;;
+  esac
+}
+
+# run_block FILE: runs a block after a login, in a terminal, because its output looks different without one.
+run_block() {
+  local name=${1##*.} began=$SECONDS
+  [[ -d $work/$name ]] || boot "$name"
+  cp "$1" "$work/$name/run/step"
+  on "$name" TERM=dumb NO_COLOR=1 TOKEN="$token" script --quiet --return \
+    --command 'stty cols 130; cd; timeout --foreground 300 bash -leo pipefail /run/step' /dev/null </dev/null >"$1.out" 2>&1 ||
+    { tail -n 20 "$1.out"; fail "${1##*/}"; }
+  echo "${1##*/}: $((SECONDS - began)) s"
+  if grep -q 'token create .* --role write' "$1"; then token=$(tr -d '\r' <"$1.out" | grep -Ex '[A-Za-z0-9_=-]{40,}'); fi
+}
+
+# run_page PAGE: runs the blocks of a page in the order in which they are written.
+run_page() {
+  local block
+  step "$1"
+  prepare "$1"
+  for block in "$steps"/*."$1".*; do
+    run_block "$block"
+    # The first block has restarted the single node. The others must not disturb its clients.
+    if [[ $1 == grow && ! $counter ]]; then
+      token=$(<"$work/a/etc/diststore/secrets/admin-token")
+      start_counter a
+    fi
+  done
+  finish "$1"
+}
+
+# run_unattended: does the work of cloud-init or Ansible.
+run_unattended() {
+  local blocks=("$steps"/*) name block job joins=() i
+  for name in a b c web; do
+    boot "$name"
+    on "$name" sh -c 'apt-get install -y /tmp/diststore_*.deb' >/dev/null
+  done
+  run_block "${blocks[0]}"
+  for name in b c; do cp "$work/a/root/node.join" "$work/$name/root"; done
+  cp "$work/a/root/gateway.join" "$work/web/root"
+  if [[ $order == at-once ]]; then
+    for block in "${blocks[@]:1}"; do
+      run_block "$block" &
+      joins+=($!)
+    done
+    for job in "${joins[@]}"; do wait "$job"; done
+  else
+    for ((i = ${#blocks[@]} - 1; i > 0; i--)); do run_block "${blocks[i]}"; done
+  fi
+  token=$(<"$work/a/etc/diststore/secrets/admin-token")
+  count_through_failover
+}
 
 make_package
 make_hub
-for name in a b c; do boot "$name"; done
-gateway_steps=("$steps"/*.connect-programs.*)
-page=
-for step in "$steps"/*; do
-  IFS=. read -r _ next name <<<"${step##*/}"
-  if [[ $next != "$page" ]]; then
-    page=$next
-    step "$page"
-    # What has happened before an operator opens the dashboard.
-    case $page in
-      move-from-redis) start_redis ;;
-      grow) stop_redis ;;
-      connect-programs) for new in web proxy gw1 gw2; do boot "$new"; done ;;
-      replace-a-dead-machine) lose b ;;
-      rotate-secrets) add_certificate ;;
-      back-up-and-restore) add_collection ;;
-      lost-writes) quarantine_store ;;
-      upgrade)
-        [[ $(redis_on_a lindex jobs:mail 2999) == 3000 ]] || fail "the list was not recovered"
-        sed -i '/"Redis":/d' "$work/a/etc/diststore/diststore.json"
-        reset_masters
-        rm "$work"/[abc]/{tmp/diststore_*.deb,usr/sbin/policy-rc.d}
-        cp "$work"/diststore_0.4.0_*.deb "$work/a/tmp"
-        ;;
-      lost-voters)
-        on b service diststored stop
-        on a bash -lc 'diststore put greeting "only a has this"'
-        lose a
-        on b /usr/local/bin/systemctl start --no-block diststored
-        ;;
-    esac
-  fi
-  cp "$step" "$work/$name/run/step"
-  began=$SECONDS
-  on "$name" "${terminal[@]}" </dev/null >"$step.out" 2>&1 || { tail -n 20 "$step.out"; fail "${step##*/}"; }
-  echo "${step##*/}: $((SECONDS - began)) s"
-  if [[ $step == "${gateway_steps[-1]}" ]]; then
-    test_gateway_failures
-    stop_gateways
-  fi
-done
+if [[ $order == as-written ]]; then
+  for page in $(cd "$steps" && printf '%s\n' * | cut -d . -f 2 | uniq); do run_page "$page"; done
+else
+  run_unattended
+fi
