@@ -67,8 +67,10 @@ build() {
   ((${#failures[@]})) ||
     step 18 "build" env "${compiler[@]}" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
+  # Without its commit, this node has the version of the built gateway. Otherwise `diststore check` would warn.
   ((${#failures[@]})) ||
-    step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:BuildProjectReferences=false -warnaserror
+    step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:BuildProjectReferences=false \
+      -p:IncludeSourceRevisionInInformationalVersion=false -warnaserror
   chmod o+x "$results"
   wait $installing || fail "installing"
   cat "$results/install.log"

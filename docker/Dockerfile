@@ -1,8 +1,9 @@
 # Builds one image with diststored, diststore-gateway and diststore. In the repository's root:
 #
-#   docker build -f docker/Dockerfile -t diststore:VERSION .
+#   docker build -f docker/Dockerfile --build-arg COMMIT="$(git rev-parse HEAD)" -t diststore:VERSION .
 #
-# The arguments replace the base images, for example with those of a mirror.
+# COMMIT is optional, and becomes a part of the programs' version. The other arguments replace the base images, for
+# example with those of a mirror.
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
 ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0
 
@@ -19,8 +20,9 @@ COPY --from=projects /projects/ src/
 # With _IsPublishing, Directory.Build.props turns ReadyToRun on, whose compiler is a package too.
 RUN for project in Cli Gateway Silo; do dotnet restore src/$project -p:_IsPublishing=true || exit; done
 COPY src/ src/
+ARG COMMIT
 # The programs share one folder. The silo is the last, because it has the newest version of shared assemblies.
-RUN for project in Cli Gateway Silo; do dotnet publish src/$project -c Release -o /programs --no-restore || exit; done \
+RUN for project in Cli Gateway Silo; do dotnet publish src/$project -c Release -o /programs --no-restore -p:SourceRevisionId="$COMMIT" || exit; done \
  && mv /programs/Diststore.Silo /programs/diststored \
  && mv /programs/Diststore.Gateway /programs/diststore-gateway \
  && rm -f /programs/*.xml /programs/web.config

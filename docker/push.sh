@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 image=${1:?usage: docker/push.sh HOST/OWNER/diststore:VERSION}
 
-docker build --network host -f docker/Dockerfile -t "$image" .
+docker build --network host -f docker/Dockerfile --build-arg COMMIT="$(git rev-parse HEAD)" -t "$image" .
 if [[ -n ${REGISTRY_USER:-} ]]; then
   docker login "${image%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_TOKEN"
 fi

@@ -1,4 +1,4 @@
-# Makes a draft of a release from a tag. A maintainer publishes it.
+# Makes a draft of a release from a tag, if all tests pass for it. A maintainer publishes it.
 name: Release
 
 on:
@@ -9,6 +9,12 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -31,7 +37,7 @@ jobs:
 
   # A job of its own, so that the build and its packages never have a token that can write.
   draft:
-    needs: build
+    needs: [ci, nightly, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

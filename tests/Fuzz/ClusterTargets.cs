@@ -6,6 +6,7 @@ using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
 using ReadResult = System.IO.Pipelines.ReadResult;
@@ -18,8 +19,8 @@ internal static class ClusterTargets
     private const string Key = "a key of the cluster";
     private const int MacBytes = 16; // of a datagram
     private const int NonceBytes = 32;
-    private const int ReplyBytes = NonceBytes + SHA256.HashSizeInBytes;
-    private const int MaxHelloBytes = 3 + ClusterKey.MaxNameBytes + NonceBytes;
+    private const int ReplyBytes = NonceBytes + Release.Bytes + SHA256.HashSizeInBytes;
+    private const int MaxHelloBytes = 3 + ClusterKey.MaxNameBytes + NonceBytes + Release.Bytes;
 
     private static readonly byte[] DatagramKey = Encoding.UTF8.GetBytes(Key);
     private static readonly byte[] Context = Handshake.TranscriptEnd("diststore", []);
@@ -64,14 +65,23 @@ internal static class ClusterTargets
         Assert.Equal(0, Accept(input, ClusterPort.Silo));
         Assert.Equal(0, Accept(input, ClusterPort.Gateway));
         PeerIdentity identity = ClusterKey.IdentityOf(Key, PeerRole.Node, "a");
-        Fail(input, pipe => Handshake.ConnectAsync(pipe, ClusterPort.Silo, identity, Context, CancellationToken.None));
+        Fail(input, pipe =>
+            Handshake.ConnectAsync(
+                pipe,
+                ClusterPort.Silo,
+                identity,
+                ProductVersion.Release,
+                Context,
+                CancellationToken.None
+            )
+        );
         if (input.Length > MaxHelloBytes)
         {
             return false;
         }
 
-        // The fields: port, role, length of the name, name, nonce.
-        bool isComplete = input.Length > 2 && input.Length == 3 + input[2] + NonceBytes;
+        // The fields: port, role, length of the name, name, nonce, release.
+        bool isComplete = input.Length > 2 && input.Length == 3 + input[2] + NonceBytes + Release.Bytes;
         var port = (ClusterPort)(input.Length > 0 ? input[0] : 0);
         PeerRole role = port == ClusterPort.Silo ? PeerRole.Node : PeerRole.Gateway;
         bool isValid = isComplete && port is ClusterPort.Silo or ClusterPort.Gateway && input[1] == (byte)role;
@@ -139,7 +149,9 @@ internal static class ClusterTargets
     }
 
     private static int Accept(byte[] sent, ClusterPort port) =>
-        Fail(sent, pipe => Handshake.AcceptAsync(pipe, port, [Key], Context, CancellationToken.None));
+        Fail(sent, pipe =>
+            Handshake.AcceptAsync(pipe, port, [Key], ProductVersion.Release, Context, CancellationToken.None)
+        );
 
     // Runs one end of a handshake, which must fail in the documented way. Returns the number of bytes that it has sent.
     private static int Fail(byte[] received, Func<IDuplexPipe, Task> run)

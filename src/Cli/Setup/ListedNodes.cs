@@ -6,10 +6,11 @@ namespace Diststore.Cli.Setup;
 /// <summary>The result of trying this machine's key at each of the other nodes of <c>Cluster:Join</c>.</summary>
 internal sealed class ListedNodes
 {
-    // The words that the servers print for --probe. The fourth is "silent".
+    // The words that the servers print for --probe. The only other one is "silent".
     private const string Answers = "answers";
     private const string Refused = "refused";
     private const string OtherKey = "other-key";
+    private const string OtherProtocol = "other-protocol";
 
     private readonly (string Host, string Port, string Result)[] _nodes;
 
@@ -35,7 +36,7 @@ internal sealed class ListedNodes
     /// <param name="settings">The settings.</param>
     /// <param name="file">The file that has these settings now.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    /// <exception cref="CommandFailedException">The settings are invalid.</exception>
+    /// <exception cref="CommandFailedException">The settings are invalid, or the nodes run another release.</exception>
     public static async Task<ListedNodes> ProbeAsync(
         Terminal terminal,
         ServerSettings settings,
@@ -58,7 +59,16 @@ internal sealed class ListedNodes
             }
         }
 
-        return new ListedNodes([.. nodes]);
+        var listed = new ListedNodes([.. nodes]);
+        if (listed.Answering is [] && listed.HostsWith(static result => result == OtherProtocol) is [var other, ..])
+        {
+            throw new CommandFailedException(
+                ExitCode.Refused,
+                $"{other} runs a release with another protocol. Install its release on this machine, and try again"
+            );
+        }
+
+        return listed;
     }
 
     private static string Explain(string result, string port) =>
@@ -67,6 +77,7 @@ internal sealed class ListedNodes
             Answers => "answers",
             Refused => $"refused: no node is ready there yet, or a firewall rejects the TCP port {port}",
             OtherKey => "has another cluster key",
+            OtherProtocol => "runs a release with another protocol",
             _ => $"silent: the machine is off, or a firewall blocks the TCP port {port}",
         };
 

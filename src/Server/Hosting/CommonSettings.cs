@@ -235,6 +235,7 @@ public abstract record CommonSettings
     public void AddConnectionGuard(IServiceCollection services) =>
         services.AddSingleton(provider => new ConnectionGuard(
             Cluster.Id,
+            ProductVersion.Release,
             TimeProvider.System,
             provider.GetRequiredService<ILogger<ConnectionGuard>>(),
             provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName),
@@ -246,7 +247,7 @@ public abstract record CommonSettings
     public Task<string> ProbeAsync(ClusterPort port, PeerIdentity? identity, IEnumerable<string> addresses) =>
         identity is null
             ? throw new ConfigurationException("--probe needs Diststore:Security:ClusterKeyFile.")
-            : new ClusterProbe(Cluster.Id, port, identity).RunAsync(addresses);
+            : new ClusterProbe(Cluster.Id, ProductVersion.Release, port, identity).RunAsync(addresses);
 
     /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>

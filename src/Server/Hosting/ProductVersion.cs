@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Reflection;
+using Diststore.Server.Connections.Cluster;
 
 namespace Diststore.Server.Hosting;
 
@@ -9,11 +10,15 @@ public static class ProductVersion
     /// <summary>The meter with the version.</summary>
     public const string MeterName = "Diststore.Build";
 
-    /// <summary>The version from the build, such as <c>0.3.0</c>.</summary>
+    /// <summary>
+    /// The version from the build, such as <c>0.3.0</c>. That of a published program ends with its commit, as in
+    /// <c>0.3.0+0123456789ab</c>.
+    /// </summary>
     public static string Text { get; } =
-        typeof(ProductVersion)
-            .Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
-            .InformationalVersion;
+        FindProgram().GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
+
+    /// <summary>The version with the protocol number.</summary>
+    public static Release Release { get; } = new(Release.CurrentProtocol, Text);
 
     /// <summary>Adds a metric whose label is the version, until the meter is disposed.</summary>
     public static Meter CreateMeter()
@@ -26,5 +31,13 @@ public static class ProductVersion
             "Always 1. The label is the version of this process."
         );
         return meter;
+    }
+
+    // Only a program's own assembly has the commit. If another program hosts the node, this library stands in.
+    private static Assembly FindProgram()
+    {
+        Assembly? program = Assembly.GetEntryAssembly();
+        bool isServer = program?.GetName().Name is "Diststore.Silo" or "Diststore.Gateway";
+        return isServer ? program! : typeof(ProductVersion).Assembly;
     }
 }

@@ -131,6 +131,11 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(ExitCode.Refused, run.Code);
         Assert.Empty(Directory.GetFiles(PathOf("b")));
 
+        Daemon.Probes($"{A}:12111 other-protocol");
+        run = await RunAsync("b", file, "join", "-", "--address", B);
+        Assert.Contains("Install its release", run.Error, StringComparison.Ordinal);
+        Assert.Empty(Directory.GetFiles(PathOf("b")));
+
         Daemon.Probes($"{A}:12111 answers", $"{B}:12111 refused", $"{C}:12111 other-key");
         await SucceedAsync("b", file, "join", "-", "--address", B);
         Assert.Equal(Read("a", "secrets/cluster-key"), Read("b", "secrets/cluster-key"));

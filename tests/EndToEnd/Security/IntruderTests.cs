@@ -9,6 +9,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -177,7 +178,12 @@ public sealed class IntruderTests
 
     private static async Task<IHost> ConnectAsync(ProcessCluster cluster, PeerIdentity? identity)
     {
-        var guard = new ConnectionGuard(cluster.Id, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
+        var guard = new ConnectionGuard(
+            cluster.Id,
+            ProductVersion.Release,
+            TimeProvider.System,
+            NullLogger<ConnectionGuard>.Instance
+        );
         IHost host = Host.CreateDefaultBuilder()
             .UseOrleansClient(client =>
             {

@@ -18,6 +18,7 @@ public sealed class HandshakeTests
         ClusterKey.GatewayKey([Key], "web"),
         "ignored"
     )!;
+    private static readonly Release Own = new(Protocol: 1, "0.3.0+0123456789ab");
     private static readonly byte[] Context = Handshake.TranscriptEnd("diststore", [1, 2, 3]);
 
     [Fact]
@@ -118,11 +119,61 @@ public sealed class HandshakeTests
     }
 
     [Fact]
+    public async Task Another_version_is_accepted_if_it_has_the_same_protocol()
+    {
+        var (client, server) = Pair();
+        Release later = Own with { Version = new string('9', 100) };
+        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, later, Context, default);
+        Assert.Equal("a", await Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Own, Context, default));
+        await connecting;
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Both_ends_refuse_another_protocol_and_name_both_versions(bool doesClientGoOn)
+    {
+        var (client, server) = Pair();
+        var later = new Release(Protocol: 2, "0.4.0\n");
+        Task accepting = Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Own, Context, default);
+        HandshakeException atClient = await Assert.ThrowsAsync<HandshakeException>(() =>
+            Handshake.ConnectAsync(client, ClusterPort.Silo, Node, later, Context, default)
+        );
+        await client.Output.WriteAsync(new byte[doesClientGoOn ? 32 : 0]);
+        await client.Output.CompleteAsync();
+        HandshakeException atServer = await Assert.ThrowsAsync<HandshakeException>(() => accepting);
+
+        Assert.True(atClient.IsOtherProtocol);
+        Assert.Matches(@"^runs version 0.3.0\+0123456789ab with protocol 1, but .* version 0.4.0", atClient.Message);
+        Assert.Matches(
+            @"^runs version 0.4.0 with protocol 2, but .* 0.3.0\+0123456789ab with protocol 1",
+            atServer.Message
+        );
+    }
+
+    [Fact]
+    public async Task A_changed_release_in_the_reply_is_not_believed()
+    {
+        var (client, middle) = Pair();
+        var (relay, server) = Pair();
+        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, Own, Context, default);
+        Task accepting = Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Own, Context, default);
+        await relay.Output.WriteAsync((await middle.Input.ReadAsync()).Buffer.ToArray());
+        byte[] reply = (await relay.Input.ReadAsync()).Buffer.ToArray();
+        reply[33]++; // the protocol number follows the nonce
+        await middle.Output.WriteAsync(reply);
+        await relay.Output.CompleteAsync();
+
+        Assert.False((await Assert.ThrowsAsync<HandshakeException>(() => connecting)).IsOtherProtocol);
+        await Assert.ThrowsAsync<HandshakeException>(() => accepting);
+    }
+
+    [Fact]
     public async Task A_server_without_the_key_is_refused()
     {
         var (client, server) = Pair();
-        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, Context, default);
-        await server.Output.WriteAsync(new byte[64]);
+        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, Own, Context, default);
+        await server.Output.WriteAsync(new byte[64 + Release.Bytes]);
         HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() => connecting);
         Assert.Contains("does not have the cluster key", refused.Message, StringComparison.Ordinal);
     }
@@ -135,7 +186,7 @@ public sealed class HandshakeTests
     {
         IOException? error = withError ? new IOException("the read operation failed") : null;
         var (client, server) = Pair();
-        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, Context, default);
+        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, Own, Context, default);
         await server.Output.CompleteAsync(error);
         HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() => connecting);
         Assert.Contains("has another cluster key", refused.Message, StringComparison.Ordinal);
@@ -143,7 +194,7 @@ public sealed class HandshakeTests
         (client, server) = Pair();
         await client.Output.CompleteAsync(error);
         refused = await Assert.ThrowsAsync<HandshakeException>(() =>
-            Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default)
+            Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Own, Context, default)
         );
         Assert.Contains("has no cluster key", refused.Message, StringComparison.Ordinal);
     }
@@ -163,7 +214,7 @@ public sealed class HandshakeTests
             .SampleAsync(async bytes =>
             {
                 var (client, server) = Pair();
-                Task<string> accepting = Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default);
+                Task<string> accepting = Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Own, Context, default);
                 await client.Output.WriteAsync(bytes);
                 await client.Output.CompleteAsync();
                 await Assert.ThrowsAsync<HandshakeException>(() => accepting);
@@ -199,8 +250,8 @@ public sealed class HandshakeTests
     )
     {
         var (client, server) = Pair();
-        Task connecting = Handshake.ConnectAsync(client, port, identity, context, default);
-        Task<string> accepting = Handshake.AcceptAsync(server, port, keys, Context, default);
+        Task connecting = Handshake.ConnectAsync(client, port, identity, Own, context, default);
+        Task<string> accepting = Handshake.AcceptAsync(server, port, keys, Own, Context, default);
         if (await Task.WhenAny(connecting, accepting) == accepting)
         {
             await server.Output.CompleteAsync();
@@ -218,7 +269,7 @@ public sealed class HandshakeTests
     private static async Task<byte[]> ReadHelloAsync(PeerIdentity identity)
     {
         var (client, server) = Pair();
-        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, identity, Context, default);
+        Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, identity, Own, Context, default);
         ReadResult read = await server.Input.ReadAsync();
         byte[] hello = read.Buffer.ToArray();
         server.Input.AdvanceTo(read.Buffer.End);

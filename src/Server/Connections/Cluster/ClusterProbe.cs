@@ -9,15 +9,17 @@ namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>Tries the key of this process at other nodes, for the option <c>--probe</c>.</summary>
 /// <param name="clusterId">The name of the cluster.</param>
+/// <param name="release">The software of this process.</param>
 /// <param name="port">The kind of port that the nodes are asked at.</param>
 /// <param name="identity">The identity of this process.</param>
-public sealed class ClusterProbe(string clusterId, ClusterPort port, PeerIdentity identity)
+public sealed class ClusterProbe(string clusterId, Release release, ClusterPort port, PeerIdentity identity)
 {
     // The results. The command diststore reads these words.
     private const string Answers = "answers";
     private const string Refused = "refused"; // the port is closed
     private const string Silent = "silent";
     private const string OtherKey = "other-key";
+    private const string OtherProtocol = "other-protocol";
 
     // One failed handshake proves nothing: on a busy machine, the first one of a new process can miss its timeout.
     private const int MaxHandshakes = 3;
@@ -60,7 +62,7 @@ public sealed class ClusterProbe(string clusterId, ClusterPort port, PeerIdentit
     {
         await using ServiceProvider services = new ServiceCollection().AddLogging().BuildServiceProvider();
         var builder = new ConnectionBuilder(services);
-        var guard = new ConnectionGuard(clusterId, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
+        var guard = new ConnectionGuard(clusterId, release, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
         guard.Connect(builder, port, identity);
         builder.Run(static _ => Task.CompletedTask);
 
@@ -77,7 +79,12 @@ public sealed class ClusterProbe(string clusterId, ClusterPort port, PeerIdentit
         catch (ConnectionAbortedException)
         {
             // A node with another key closes the connection at once. A frozen node lets the handshake time out.
-            return OpeningConnection.Of(connection).HasTimedOut ? Silent : OtherKey;
+            return OpeningConnection.Of(connection) switch
+            {
+                { HasOtherProtocol: true } => OtherProtocol,
+                { HasTimedOut: true } => Silent,
+                _ => OtherKey,
+            };
         }
     }
 }

@@ -12,12 +12,14 @@ namespace Diststore.Server.Connections.Cluster;
 /// problems of an address per minute. Thread-safe.
 /// </summary>
 /// <param name="clusterId">The name of the cluster.</param>
+/// <param name="release">The software of this process.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The log for failures.</param>
 /// <param name="meter">Counts refused connections; optional.</param>
 /// <param name="events">Records refused connections; optional.</param>
 public sealed partial class ConnectionGuard(
     string clusterId,
+    Release release,
     TimeProvider time,
     ILogger<ConnectionGuard> logger,
     Meter? meter = null,
@@ -83,6 +85,7 @@ public sealed partial class ConnectionGuard(
                     connection.Transport,
                     port,
                     clusterKeys,
+                    release,
                     Handshake.TranscriptEnd(clusterId, ClusterTls.OwnHash),
                     opening.Timeout
                 );
@@ -117,7 +120,14 @@ public sealed partial class ConnectionGuard(
             {
                 OpeningConnection opening = OpeningConnection.Of(connection);
                 byte[] transcriptEnd = Handshake.TranscriptEnd(clusterId, ClusterTls.ServerHash(connection));
-                await Handshake.ConnectAsync(connection.Transport, port, identity, transcriptEnd, opening.Timeout);
+                await Handshake.ConnectAsync(
+                    connection.Transport,
+                    port,
+                    identity,
+                    release,
+                    transcriptEnd,
+                    opening.Timeout
+                );
                 Complete(opening);
                 await next(connection);
             }
@@ -140,6 +150,7 @@ public sealed partial class ConnectionGuard(
         catch (Exception exception) when (!opening.IsOpen && IsConnectionError(exception))
         {
             opening.Problem ??= DescribeFailure(opening, exception);
+            opening.HasOtherProtocol = exception is HandshakeException { IsOtherProtocol: true };
         }
         finally
         {

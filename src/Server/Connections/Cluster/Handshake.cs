@@ -24,20 +24,25 @@ public enum ClusterPort
 /// <summary>A handshake failed.</summary>
 /// <param name="message">The reason, as the rest of a sentence that begins with "The peer".</param>
 /// <param name="inner">The error of the connection, if there is one.</param>
-public sealed class HandshakeException(string message, Exception? inner = null) : IOException(message, inner);
+public sealed class HandshakeException(string message, Exception? inner = null) : IOException(message, inner)
+{
+    /// <summary>True if the peer has the key, but another <see cref="Release.Protocol"/>.</summary>
+    public bool IsOtherProtocol { get; init; }
+}
 
 /// <summary>
 /// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key K. The
 /// handshake runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
 /// <code>
-/// client: "DSC1" length port role name nonce HMAC(K, "hello" + all of these)
-/// server: nonce HMAC(K, "server" + T)
+/// client: "DSC1" length port role name nonce release HMAC(K, "hello" + all of these)
+/// server: nonce release HMAC(K, "server" + T)
 /// client: HMAC(K, "client" + T)
 /// </code>
 /// The client is the process that opens the connection, and its first message is the "hello". K is the key for the
 /// client's role and name. The server derives K from the cluster key. T is the transcript: the hello, the server's
-/// nonce, the cluster's name, and the hash of the server's certificate. So a process in the middle fails, because it
-/// has another certificate. A client without K gets no reply.
+/// nonce and <see cref="Release"/>, the cluster's name, and the hash of the server's certificate. So a process in the
+/// middle fails, because it has another certificate. A client without K gets no reply. These messages must keep their
+/// layout in all releases. Otherwise a process could not tell another protocol number from another key.
 /// </summary>
 internal static class Handshake
 {
@@ -48,41 +53,45 @@ internal static class Handshake
     private const int NonceBytes = 32;
     private const int HeaderBytes = 6; // magic and length
     private const int NameOffset = 3; // after the header: one byte each for port, role and length of the name
-    private const int FixedBytes = NameOffset + NonceBytes + HashBytes; // a hello without header and name
+    private const int FixedBytes = NameOffset + NonceBytes + Release.Bytes + HashBytes; // without header and name
+    private const int ReplyBytes = NonceBytes + Release.Bytes + HashBytes;
 
     private static ReadOnlySpan<byte> Magic => "DSC1"u8;
 
     /// <summary>Opens a connection as the client.</summary>
-    /// <exception cref="HandshakeException">The server refuses, or does not have the key.</exception>
+    /// <exception cref="HandshakeException">The server refuses, lacks the key, or has another protocol.</exception>
     public static async Task ConnectAsync(
         IDuplexPipe transport,
         ClusterPort port,
         PeerIdentity identity,
+        Release own,
         ReadOnlyMemory<byte> transcriptEnd,
         CancellationToken cancellationToken
     )
     {
         const string NoReply = "closed the connection: it has another cluster key, or did not wait. See its log";
-        byte[] hello = CreateHello(port, identity);
+        byte[] hello = CreateHello(port, identity, own);
         await WriteAsync(transport.Output, hello, cancellationToken);
-        byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellationToken);
-        byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. transcriptEnd.Span];
-        if (!IsValidMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
+        byte[] reply = await ReadAsync(transport.Input, ReplyBytes, NoReply, cancellationToken);
+        byte[] transcript = [.. hello, .. reply[..^HashBytes], .. transcriptEnd.Span];
+        if (!IsValidMac(identity.Key, "server"u8, transcript, reply.AsSpan(^HashBytes..)))
         {
             throw new HandshakeException(
                 "does not have the cluster key, belongs to a cluster of another name, or another process answers for it"
             );
         }
 
+        RequireSameProtocol(own, Release.Read(reply.AsSpan(NonceBytes)));
         await WriteAsync(transport.Output, ComputeMac(identity.Key, "client"u8, transcript), cancellationToken);
     }
 
     /// <summary>Accepts a connection as the server. Returns the name of the client.</summary>
-    /// <exception cref="HandshakeException">The client does not have a key for this port.</exception>
+    /// <exception cref="HandshakeException">The client lacks a key for this port, or has another protocol.</exception>
     public static async Task<string> AcceptAsync(
         IDuplexPipe transport,
         ClusterPort port,
         IReadOnlyList<string> clusterKeys,
+        Release own,
         ReadOnlyMemory<byte> transcriptEnd,
         CancellationToken cancellationToken
     )
@@ -98,12 +107,18 @@ internal static class Handshake
         byte[] fields = await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken);
         byte[] hello = [.. header, .. fields];
         (string name, ReadOnlyMemory<byte> key) = VerifyHello(hello, port, clusterKeys);
-        byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
-        byte[] transcript = [.. hello, .. nonce, .. transcriptEnd.Span];
-        await WriteAsync(transport.Output, [.. nonce, .. ComputeMac(key, "server"u8, transcript)], cancellationToken);
+        byte[] reply = [.. RandomNumberGenerator.GetBytes(NonceBytes), .. own.ToBytes()];
+        byte[] transcript = [.. hello, .. reply, .. transcriptEnd.Span];
+        await WriteAsync(transport.Output, [.. reply, .. ComputeMac(key, "server"u8, transcript)], cancellationToken);
+
+        // A client with another protocol closes the connection when it has read the reply. If the server refused
+        // first, the reset could overtake the reply, and the client would report a wrong key.
+        Release client = Release.Read(hello.AsSpan(^(Release.Bytes + HashBytes)..));
         const string NoProof =
             "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
-        byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellationToken);
+        string reasonIfClosed = client.Protocol == own.Protocol ? NoProof : DescribeOtherProtocol(own, client);
+        byte[] proof = await ReadAsync(transport.Input, HashBytes, reasonIfClosed, cancellationToken);
+        RequireSameProtocol(own, client);
         if (!IsValidMac(key, "client"u8, transcript, proof))
         {
             throw new HandshakeException(NoProof);
@@ -119,7 +134,19 @@ internal static class Handshake
         return [.. EncodeLength(name.Length), .. name, .. EncodeLength(certificateHash.Length), .. certificateHash];
     }
 
-    private static byte[] CreateHello(ClusterPort port, PeerIdentity identity)
+    private static void RequireSameProtocol(Release own, Release peer)
+    {
+        if (own.Protocol != peer.Protocol)
+        {
+            throw new HandshakeException(DescribeOtherProtocol(own, peer)) { IsOtherProtocol = true };
+        }
+    }
+
+    private static string DescribeOtherProtocol(Release own, Release peer) =>
+        $"runs version {peer.Version} with protocol {peer.Protocol}, but this process runs version {own.Version} with "
+        + $"protocol {own.Protocol}. These cannot form one cluster. Install the same version on all machines";
+
+    private static byte[] CreateHello(ClusterPort port, PeerIdentity identity, Release own)
     {
         byte[] name = Encoding.UTF8.GetBytes(identity.Name);
         byte[] hello =
@@ -131,6 +158,7 @@ internal static class Handshake
             checked((byte)name.Length),
             .. name,
             .. RandomNumberGenerator.GetBytes(NonceBytes),
+            .. own.ToBytes(),
         ];
         return [.. hello, .. ComputeMac(identity.Key, "hello"u8, hello)];
     }

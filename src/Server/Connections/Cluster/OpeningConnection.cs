@@ -30,6 +30,9 @@ internal sealed class OpeningConnection : IDisposable
     /// <summary>True if the connection was not opened in time. It can also be read after the disposal.</summary>
     public bool HasTimedOut => _timeout.IsCancellationRequested;
 
+    /// <summary>True if the peer was refused for its protocol number.</summary>
+    public bool HasOtherProtocol { get; set; }
+
     /// <summary>True if all handshakes are complete.</summary>
     public bool IsOpen { get; private set; }
 

@@ -1,0 +1,61 @@
+using System.Net;
+using System.Net.Sockets;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Tests.Common;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Server.Tests.Connections;
+
+/// <summary>The probe of <c>diststore join</c>, at a guarded port with TLS.</summary>
+public sealed class ClusterProbeTests
+{
+    private const string Key = "the cluster's key";
+
+    [Theory]
+    [InlineData(Key, 1, "answers")]
+    [InlineData(Key, 2, "other-protocol")]
+    [InlineData("the key of others", 1, "other-key")]
+    [InlineData("the key of others", 2, "other-key")]
+    public async Task The_result_says_why_a_node_refuses(string key, ushort protocol, string expected)
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        using var stop = new CancellationTokenSource();
+        Task serving = ServeAsync(listener, stop.Token);
+        string open = $"{listener.LocalEndpoint}";
+        string closed = $"127.0.0.1:{Ports.Free(1, [IPAddress.Loopback])[0]}";
+
+        PeerIdentity identity = ClusterKey.IdentityOf(key, PeerRole.Node, "b");
+        var probe = new ClusterProbe("diststore", new Release(protocol, "b"), ClusterPort.Voter, identity);
+        Assert.Equal($"{open} {expected}\n{closed} refused", await probe.RunAsync([open, closed]));
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => serving);
+    }
+
+    private static async Task ServeAsync(TcpListener listener, CancellationToken stop)
+    {
+        await using ServiceProvider services = new ServiceCollection().AddLogging().BuildServiceProvider();
+        var builder = new ConnectionBuilder(services);
+        var release = new Release(Protocol: 1, "a");
+        var guard = new ConnectionGuard(
+            "diststore",
+            release,
+            TimeProvider.System,
+            NullLogger<ConnectionGuard>.Instance
+        );
+        guard.Accept(builder, ClusterPort.Voter, [Key]);
+        builder.Run(static _ => Task.CompletedTask);
+        using var sockets = new SocketConnectionContextFactory(
+            new SocketConnectionFactoryOptions(),
+            NullLogger.Instance
+        );
+        while (true)
+        {
+            await using ConnectionContext connection = sockets.Create(await listener.AcceptSocketAsync(stop));
+            await builder.Build()(connection);
+        }
+    }
+}
