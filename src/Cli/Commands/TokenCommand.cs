@@ -66,7 +66,7 @@ internal sealed class TokenCommand : CliCommand
                 ListedToken revoked = FindRevocable(folder, list, name);
                 await folder.WriteSecretAsync(folder.TokensPath, list.Remove(revoked).Text);
                 await ReportSpreadingAsync(
-                    $"The token {revoked} is revoked here. Renew all stored join files, which would bring it back.",
+                    $"The token {revoked} is revoked on this machine only. Replace stored join files, because they still have it.",
                     folder,
                     settings
                 );
@@ -162,7 +162,7 @@ internal sealed class TokenCommand : CliCommand
             $"diststore join-file{role}{folder.Option} | ssh {host} diststore join --update{folder.Option} -";
 
         await Terminal.Error.WriteLineAsync(
-            "Machines that have already joined need this change. Until all have it, 'diststore check' names them. Run:"
+            "Machines that join later get this change by themselves. For those that have joined already, run:"
         );
         foreach (string host in settings.OtherHosts)
         {

@@ -49,6 +49,18 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             );
         }
 
+        // Cloned machines share a host name. Of two nodes with one name, either may be the one that has to exit.
+        string name = settings.Text["Node:Name"]!;
+        ServerHealth[] replies = settings.IsGateway
+            ? []
+            : await ServerHealth.AskAsync(settings, nodes.Answering, cancellationToken);
+        if (replies.Any(reply => reply.Name == name))
+        {
+            throw new UsageException(
+                $"the cluster has a node named {name} already, so this machine was not set up. Choose a name with --name"
+            );
+        }
+
         pending.Complete(overwrite: false);
     }
 
@@ -66,7 +78,8 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             };
             throw new UsageException(
                 "this machine has another role than the join file. Nothing was changed. "
-                    + $"It needs the output of '{command}'"
+                    + $"To keep its role, give it the output of '{command}'. "
+                    + $"To change its role, it must first leave the cluster. {HowToStartOver(settings)}"
             );
         }
 

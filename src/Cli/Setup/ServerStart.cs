@@ -15,11 +15,13 @@ namespace Diststore.Cli.Setup;
 internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, ServerSettings settings, TimeSpan timeout)
 {
     private const int MaxVoterChanges = 5;
-    private const int MaxResponseBytes = 64 * 1024;
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
+
+    // A node closes its HTTP port for a moment during its start. After this time without an answer, it has exited.
+    private static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(20);
 
     private readonly PackagedService _service = new(terminal, settings.Program);
+    private long? _answeredAt; // the timestamp of the server's last response
 
     /// <summary>Returns the last sentences for the operator. Never waits for a machine that has not joined.</summary>
     public async Task<string> RunAsync(CancellationToken cancellationToken)
@@ -28,7 +30,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         {
             await _service.EnableAndStartAsync(cancellationToken);
         }
-        else if (!(await AskAsync(settings.Url, cancellationToken)).Answers)
+        else if (!(await ServerHealth.AskAsync(settings.Url, cancellationToken)).Answers)
         {
             string program = SettingsFolder.Quote(new ExternalProgram(terminal, settings.Program).Find());
             return "The settings are in place. Start the server with the command below. "
@@ -87,7 +89,13 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
     {
         int redisPort = settings.PortOf("Redis:Port");
         string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.Address}:{redisPort}";
-        return $"{settings.Program} is ready at {settings.Url}{redis}.";
+        string role = settings.Role switch
+        {
+            MachineRole.Gateway => "a gateway",
+            MachineRole.CacheOnly => "a cache-only node",
+            _ => "a node",
+        };
+        return $"This machine is {role}. {settings.Program} is ready at {settings.Url}{redis}.";
     }
 
     // If a single voter has grown to the listed nodes, adds these in one change. Another machine may do the same at
@@ -126,9 +134,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
 
     private async Task<bool> IsAnyReadyAsync(string[] hosts, CancellationToken cancellationToken)
     {
-        ServerHealth[] replies = await Task.WhenAll(
-            hosts.Select(host => AskAsync(settings.UrlAt(host), cancellationToken))
-        );
+        ServerHealth[] replies = await ServerHealth.AskAsync(settings, hosts, cancellationToken);
         return replies.Any(static health => health.IsReady);
     }
 
@@ -137,24 +143,32 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         long began = Stopwatch.GetTimestamp();
         while (true)
         {
-            ServerHealth health = await AskAsync(settings.Url, cancellationToken);
+            ServerHealth health = await ServerHealth.AskAsync(settings.Url, cancellationToken);
+            if (health.Answers)
+            {
+                _answeredAt = Stopwatch.GetTimestamp();
+            }
+
             if (isReached(health))
             {
                 return;
             }
 
-            if (Stopwatch.GetElapsedTime(began) >= timeout)
+            TimeSpan waited = Stopwatch.GetElapsedTime(began);
+            bool hasExited = _answeredAt is { } answeredAt && Stopwatch.GetElapsedTime(answeredAt) > MaxSilence;
+            if (waited >= timeout || hasExited)
             {
-                throw new CommandFailedException(ExitCode.Unavailable, DescribeTimeout(health));
+                throw new CommandFailedException(ExitCode.Unavailable, DescribeFailure(health, waited));
             }
 
             await Task.Delay(PollInterval, TimeProvider.System, cancellationToken);
         }
     }
 
-    private string DescribeTimeout(ServerHealth health)
+    private string DescribeFailure(ServerHealth health, TimeSpan waited)
     {
-        string text = $"{settings.Program} is not ready after {timeout.TotalSeconds} s: {health.Reason.TrimEnd('.')}. ";
+        string text =
+            $"{settings.Program} is not ready after {waited.TotalSeconds:0} s: {health.Reason.TrimEnd('.')}. ";
         if (health.Answers)
         {
             text += settings.IsGateway
@@ -166,29 +180,4 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         string log = folder.IsPackaged ? $"'{_service.LogCommand}'" : "its output";
         return $"{text}See {log}, and then repeat this command";
     }
-
-    private static async Task<ServerHealth> AskAsync(string url, CancellationToken cancellationToken)
-    {
-        using var handler = new SocketsHttpHandler { UseProxy = false };
-        using var http = new HttpClient(handler)
-        {
-            Timeout = RequestTimeout,
-            MaxResponseContentBufferSize = MaxResponseBytes,
-        };
-        try
-        {
-            using HttpResponseMessage response = await http.GetAsync($"{url}/health/ready", cancellationToken);
-            string reason = await response.Content.ReadAsStringAsync(cancellationToken);
-            return new ServerHealth(Answers: true, response.IsSuccessStatusCode, reason.Trim());
-        }
-        catch (Exception exception)
-            when (exception is HttpRequestException or OperationCanceledException
-                && !cancellationToken.IsCancellationRequested
-            )
-        {
-            return new ServerHealth(Answers: false, IsReady: false, exception.Message);
-        }
-    }
-
-    private sealed record ServerHealth(bool Answers, bool IsReady, string Reason);
 }

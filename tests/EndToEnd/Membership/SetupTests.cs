@@ -34,6 +34,13 @@ public sealed class SetupTests : IDisposable
             5
         );
         Assert.Contains("the cluster at 127.3.2.1 has another key, so this machine was not set up", printed);
+
+        printed = await RunAsync(
+            "b",
+            "diststore join-file --directory a | diststore join - --address 127.3.2.2 --name a",
+            2
+        );
+        Assert.Contains("has a node named a already", printed);
     }
 
     [Fact, Trait("Category", "nightly")]

@@ -29,7 +29,7 @@ internal static class TokenComparison
         string rest = groups.Length > MaxNamedGroups ? $" ({groups.Length} different sets in all)" : "";
         return $"{groups[0]}: the access tokens differ from those of {others}{rest}, "
             + "so a revoked token may still work; "
-            + "copy the right tokens to every machine, for example with 'diststore join --update'";
+            + "copy the tokens from the machine of your last change to all others, with 'diststore join --update'";
     }
 
     private static IEnumerable<(string Name, ulong? Digest)> ProcessesToCompare(

@@ -1,8 +1,10 @@
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Server.Http.Responses;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Diststore.Server.Http.Endpoints;
@@ -42,12 +44,15 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
     {
         // The report has one entry for readiness, and none for liveness. A healthy entry has no description.
         string text = report.Entries.Values.FirstOrDefault().Description ?? "ok";
+
+        // With the name, "diststore join" notices that a new node would have the name of this one.
+        string name = context.RequestServices.GetRequiredService<ServerOptions>().Name;
         if (report.Status == HealthStatus.Unhealthy)
         {
-            return ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, text);
+            return ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, text, name);
         }
 
         byte[] body = Encoding.UTF8.GetBytes(text + "\n");
-        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body, ignoresMemoryLimit: true);
+        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body, name, ignoresMemoryLimit: true);
     }
 }
