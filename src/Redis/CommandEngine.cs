@@ -144,7 +144,29 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
     private static bool Grows(Command command) =>
         command is ClientCommand client && client.Flags.HasFlag(CommandFlags.Grows);
 
+    // Returns null if this version lacks the command, or takes another number of arguments for it.
+    private static DataCommandSpec? FindSpec(ClientCommand command) =>
+        DataCommands.Table.Find(command.Arguments) is DataCommandSpec spec
+        && spec.MatchesArity(command.Arguments.Length)
+            ? spec
+            : null;
+
     // The primary chooses a command's thread by its flags, so these must be those of its spec.
+    private static bool Matches(ClientCommand command, DataCommandSpec spec) =>
+        command.Flags.HasFlag(spec.FlagsFor(command.Keys))
+        && spec.Keys.CountIn(command.Arguments) == command.Keys.Length;
+
+    // Checks the flags and keys again, because an older node passes on a command for which it has no spec.
+    private static DataCommandSpec RequireSpec(ClientCommand command, string errorPrefix = "")
+    {
+        if (FindSpec(command) is { } spec && Matches(command, spec))
+        {
+            return spec;
+        }
+
+        throw new CommandException(errorPrefix + Errors.UnknownAtPrimary(command.Arguments[0]));
+    }
+
     private bool IsValid(ClientCommand command)
     {
         if (command is not { Arguments.Length: > 0, Keys: not null } || command.Arguments.Contains(null))
@@ -164,10 +186,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 && queuedCommands.All(IsValidQueued);
         }
 
-        return DataCommands.Table.Find(command.Arguments) is DataCommandSpec spec
-            && command.Flags.HasFlag(spec.FlagsFor(command.Keys))
-            && spec.MatchesArity(command.Arguments.Length)
-            && spec.Keys.CountIn(command.Arguments) == command.Keys.Length;
+        // A command without a spec may come from a newer gateway. A refusal would hit all commands of its request.
+        return FindSpec(command) is not { } spec || Matches(command, spec);
 
         bool IsValidQueued(Command queued) =>
             queued is ImmediateReply or ClientCommand { QueuedCommands: null }
@@ -221,7 +241,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
 
     private void ExecuteSpec(ClientCommand command, KeySpace keys, RespWriter reply)
     {
-        var spec = (DataCommandSpec)DataCommands.Table.Find(command.Arguments)!;
+        DataCommandSpec spec = RequireSpec(command);
         Action<CommandContext> evaluate = spec.Evaluate ?? Scripts.Execute;
         evaluate(new CommandContext(spec, command, keys, reply, pageBytes, _cursors));
         if (!spec.MayWrite && spec.Name != "watch")
@@ -235,12 +255,19 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         }
     }
 
-    // The keys of EXEC itself are the watched ones. As in Redis, a failed command does not stop the others.
+    // The keys of EXEC itself are the watched ones. As in Redis, an unknown command discards the transaction, but
+    // a failed command does not stop the others.
     private void ExecuteTransaction(ClientCommand exec, Command[] queuedCommands, KeySpace keys, RespWriter reply)
     {
+        const string Discarded = "EXECABORT Transaction discarded because of: ";
+        foreach (ClientCommand queued in queuedCommands.OfType<ClientCommand>())
+        {
+            RequireSpec(queued, Discarded);
+        }
+
         if (keys.IsQuotaReached && queuedCommands.Any(Grows))
         {
-            throw new CommandException($"EXECABORT Transaction discarded because of: {Errors.DataLimitReached}");
+            throw new CommandException(Discarded + Errors.DataLimitReached);
         }
 
         if (!exec.Keys.Select(keys.VersionOf).SequenceEqual(exec.Versions!))

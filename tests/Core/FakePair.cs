@@ -101,6 +101,7 @@ internal sealed class FakePair : ITransport
             {
                 nameof(ISyncSource.StartSyncAsync) => Answer(args, Pair!.OnStart, Pair.Starts),
                 nameof(ISyncSource.ReadSyncChangesAsync) => Answer(args, Pair!.OnChanges),
+                nameof(ISyncSource.StartStreamAsync) => Task.FromException<Reply<bool>>(new TimeoutException()),
                 nameof(IPrimary.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
                 nameof(IPrimary.ReadSnapshotAsync) => ReadSnapshotAsync(args),
                 nameof(IPrimary.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),

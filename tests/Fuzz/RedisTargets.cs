@@ -92,7 +92,8 @@ internal static class RedisTargets
             return 1
             """;
         byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray(), input];
-        var command = new ClientCommand(arguments, Keys: [], Scope: new KeyScope(Database: 0, AllowedPrefix: ""));
+        var spec = (DataCommandSpec)DataCommands.Table.Find(arguments)!;
+        ClientCommand command = spec.ToCommand(arguments, keys: [], protocol: 2, new KeyScope(0, AllowedPrefix: ""));
         string reply = Encoding.Latin1.GetString(Engine.Execute(command, NewKeySpace()).Reply!);
 
         // As in Redis, cmsgpack.pack turns a deeply nested table into nil, even if it is a key.

@@ -24,13 +24,13 @@ public sealed class ForgedCommandTests
         Versions: []
     );
 
+    private static readonly ClientCommand Unknown = Set with { Arguments = ["NEW"u8.ToArray()] };
+
     private static readonly Dictionary<string, Command> Forged = new()
     {
         ["no command"] = null!,
         ["no arguments"] = Set with { Arguments = [] },
         ["a null argument"] = Set with { Arguments = [.. Set.Arguments, null!] },
-        ["too few arguments"] = Set with { Arguments = Set.Arguments[..2] },
-        ["a session command"] = new ClientCommand(["PING"u8.ToArray()], Keys: []),
         ["null for the keys"] = Set with { Keys = null! },
         ["too few keys"] = Set with { Keys = [] },
         ["a system key"] = Set with { Keys = [SystemKeys.PagesOf("1")] },
@@ -45,6 +45,13 @@ public sealed class ForgedCommandTests
         ["a nested transaction"] = Exec with { QueuedCommands = [Exec] },
         ["a forged part"] = Exec with { QueuedCommands = [Set with { Keys = [] }] },
         ["a task as a part"] = Exec with { QueuedCommands = [UnackedPops.RequeueNow("0/a")] },
+        ["an unknown command with a system key"] = Unknown with { Keys = [SystemKeys.PagesOf("1")] },
+        ["an unknown command with a null argument"] = Unknown with { Arguments = [.. Unknown.Arguments, null!] },
+        ["an unknown write in a query"] = Exec with
+        {
+            Flags = Exec.Flags & ~CommandFlags.Write,
+            QueuedCommands = [Unknown],
+        },
         ["a watched key without a version"] = Exec with { Keys = ["a"] },
         ["a task of the primary"] = new ResumeTask(TaskKind.DropTree, "1"),
         ["an extension without an id"] = new ExtendAckDeadline(null!),

@@ -2,6 +2,7 @@ using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
+using Diststore.Redis.Types;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Redis.Tests;
@@ -14,6 +15,10 @@ public sealed class CollectionTests
 {
     private const int SmallPageBytes = 64;
     private const string Stopped = "-ERR the command was stopped and has changed nothing";
+
+    [Fact]
+    public void Stores_accept_exactly_the_types_of_the_engine() =>
+        Assert.Equal(ValueFormat.MaxType, (byte)Enum.GetValues<ValueKind>().Max());
 
     [Fact]
     public async Task A_small_collection_is_one_value_in_the_documented_format()

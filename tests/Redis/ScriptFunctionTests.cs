@@ -8,6 +8,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Scripts;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
 using KeraLua;
 
 namespace Diststore.Redis.Tests;
@@ -441,7 +442,7 @@ public sealed class ScriptFunctionTests
     private string Run(string script, int seed = 0, TimeProvider? time = null)
     {
         byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray()];
-        var command = new ClientCommand(arguments, [], Scope: new KeyScope(0, ""));
+        ClientCommand command = TestCommands.ScriptCommand(arguments, []);
         Dictionary<string, KeyState> emptyLists = new()
         {
             [SystemKeys.ScriptPrefix + "recent"] = default,

@@ -106,9 +106,7 @@ public sealed class ScriptTests
         {
             byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), [(byte)'1'], [(byte)'k']];
             keys.BeginCommand(Command.MaxBytes);
-            byte[] reply = evaluator
-                .Execute(new ClientCommand(arguments, ["k"], Scope: new KeyScope(0, "")), keys)
-                .Reply!;
+            byte[] reply = evaluator.Execute(TestCommands.ScriptCommand(arguments, ["k"]), keys).Reply!;
             return Encoding.UTF8.GetString(reply);
         }
     }
@@ -306,7 +304,7 @@ public sealed class ScriptTests
         void Load(string script, string prefix)
         {
             byte[][] arguments = ["SCRIPT"u8.ToArray(), "LOAD"u8.ToArray(), Encoding.UTF8.GetBytes(script)];
-            engine.Execute(new ClientCommand(arguments, [], Scope: new KeyScope(0, prefix)), keys);
+            engine.Execute(TestCommands.ScriptCommand(arguments, [], prefix), keys);
         }
     }
 
@@ -324,11 +322,7 @@ public sealed class ScriptTests
 
     private static string Evaluate(KeySpace keys, params string[] arguments)
     {
-        var command = new ClientCommand(
-            [.. arguments.Select(Encoding.UTF8.GetBytes)],
-            [],
-            Scope: new KeyScope(0, "own/")
-        );
+        ClientCommand command = TestCommands.ScriptCommand([.. arguments.Select(Encoding.UTF8.GetBytes)], [], "own/");
         return Encoding.UTF8.GetString(new CommandEngine().Execute(command, keys).Reply!);
     }
 

@@ -130,6 +130,14 @@ internal static partial class NodeLog
     public static partial void DroppingWrites(this ILogger log, LogPosition first, LogPosition last, string primary);
 
     [LoggerMessage(
+        27,
+        LogLevel.Error,
+        "This node refuses data of {Primary}, because its version does not know {Unknown}. "
+            + "Upgrade this node, so that it can be the secondary"
+    )]
+    public static partial void UnknownEntryRefused(this ILogger log, string primary, string unknown);
+
+    [LoggerMessage(
         30,
         LogLevel.Warning,
         "No intact master is left: repairing the store that is quarantined in {Folder}, with what {Nodes} have"

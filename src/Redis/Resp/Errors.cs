@@ -46,6 +46,11 @@ internal static class Errors
         return $"ERR unknown command '{ToShortText(arguments[0])}', with args beginning with: {quoted}";
     }
 
+    /// <summary>Returns the error for a command that the client's process knows, but the primary does not.</summary>
+    public static string UnknownAtPrimary(byte[] name) =>
+        $"ERR unknown command '{ToShortText(name)}': the version of the primary lacks this command or this form of it; "
+        + "run the same version on all nodes and gateways";
+
     public static string UnknownSubcommand(byte[][] arguments)
     {
         string command = ToShortText(arguments[0]).ToLowerInvariant();

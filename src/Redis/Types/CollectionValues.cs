@@ -3,7 +3,10 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Redis.Types;
 
-/// <summary>The type of a value for Redis clients. Its number is stored as <see cref="ValueFormat.Type"/>.</summary>
+/// <summary>
+/// The type of a value for Redis clients. Its number is stored as <see cref="ValueFormat.Type"/>. Stores refuse a
+/// number above <see cref="ValueFormat.MaxType"/>.
+/// </summary>
 internal enum ValueKind : byte
 {
     String,

@@ -19,6 +19,15 @@ internal static class TestCommands
         return info.ToCommand(arguments, keys, protocol: 2, scope);
     }
 
+    /// <summary>Returns a command such as EVAL for database 0, of a client with an allowed prefix.</summary>
+    public static ClientCommand ScriptCommand(byte[][] arguments, string[] keys, string prefix = "") =>
+        ((DataCommandSpec)DataCommands.Table.Find(arguments)!).ToCommand(
+            arguments,
+            keys,
+            protocol: 2,
+            new KeyScope(Database: 0, prefix)
+        );
+
     /// <summary>Returns the reply with spaces for its line ends.</summary>
     public static string Text(this CommandResult result) =>
         Encoding.Latin1.GetString(result.Reply!).ReplaceLineEndings(" ").Trim();

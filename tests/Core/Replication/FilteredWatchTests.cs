@@ -78,7 +78,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     [Fact]
     public async Task System_keys_are_scanned_but_never_returned()
     {
-        await SeedAsync("a", "\0void", "\0" + new string('f', 64));
+        await SeedAsync("a", "\0void", "\0r" + new string('f', 64));
         await StartAsync();
 
         foreach (

@@ -1,10 +1,14 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
+using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Tests.Replication;
 
@@ -78,6 +82,49 @@ public sealed class LearnerTests
         transport.View = transport.View with { Epoch = 3, Other = null };
         await node.StopAsync();
         Assert.Null(node.SyncProgress);
+    }
+
+    [Fact]
+    public async Task A_secondary_refuses_a_task_of_a_newer_version_and_syncs_when_the_task_is_done()
+    {
+        var transport = new FakePair();
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
+        await store.StartSyncAsync(1, SyncKind.Full, Timeline);
+        await store.WriteChangesAsync(1, Changes(1, 1));
+        var log = new TestLog();
+        using ILoggerFactory loggers = LoggerFactory.Create(logging => logging.AddProvider(log));
+        var node = new NodeBuilder(store, transport) { Log = loggers.CreateLogger<Node>() }.Build();
+        MasterView view = transport.View = new MasterView(2, Timeline, transport.Primary, node.Id, OtherInSync: true);
+        node.Start();
+        var start = new LogPosition(1, 1);
+        var notice = new ReplicateRequest(view, node.Id, Batch: null, start);
+        await Eventually.TrueAsync("the node is the secondary", async () =>
+            (await node.Api.Replica.ReplicateAsync(notice)).Persisted == start
+        );
+        Entry task = At(SystemKeys.OfTask((TaskKind)9, "1"), 2);
+
+        var batch = new Batch(start, [task], DateTimeOffset.UnixEpoch);
+        ReplicateReply reply = await node.Api.Replica.ReplicateAsync(notice with { Batch = batch });
+
+        Assert.Equal(new ReplicateReply(Persisted: null, view), reply);
+        Assert.Equal(1, CountRefusals());
+
+        // The primary has dropped the node, which becomes the learner.
+        transport.OnStart = _ => SyncKind.Changes;
+        transport.OnChanges = _ => Changes(2, 2, task);
+        transport.View = view with { Epoch = 3, OtherInSync = false };
+        await node.Api.Replica.ReplicateAsync(notice with { View = transport.View });
+        await Eventually.TrueAsync(() => CountRefusals() == 2);
+        Assert.Equal(start, store.State.Last);
+
+        transport.OnChanges = _ => Changes(3, 3, At(task.Key, 3) with { Value = null });
+        await Eventually.TrueAsync(() => store.State.Applied.Sequence == 3);
+        transport.View = view with { Epoch = 4, Other = null, OtherInSync = false };
+        await node.StopAsync();
+
+        int CountRefusals() =>
+            log.AllOf(eventId: 27)
+                .Count(static line => line.Contains("a deferred task of kind 9", StringComparison.Ordinal));
     }
 
     [Theory]

@@ -9,7 +9,8 @@ namespace Diststore.Core.Model.Commands;
 public interface ICommandEngine
 {
     /// <summary>
-    /// Returns whether a gateway may send a command, and whether the command's properties match its arguments.
+    /// Returns whether a gateway may send a command, and whether the command's properties match its arguments. A
+    /// well-formed command of another version is valid, and <see cref="Execute"/> answers it with an error.
     /// </summary>
     bool IsValid(Command command);
 

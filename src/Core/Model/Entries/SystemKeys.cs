@@ -38,6 +38,7 @@ public static class SystemKeys
     private const string ShortRecordPrefix = "\0s";
     private const string PagePrefix = "\0p";
     private const string TaskPrefix = "\0d";
+    private const string EvictionPrefix = "\0e";
 
     // Short-lived records use a shorter hash to save space. There can be millions of such records, and the store keeps
     // each key twice: in the record's row and in the change index.
@@ -66,7 +67,8 @@ public static class SystemKeys
     /// <summary>
     /// Returns the system key that stores the progress of eviction in these databases, as a sequence of the log.
     /// </summary>
-    public static string EvictedThrough(IEnumerable<int> databases) => "\0e" + string.Join(',', databases.Order());
+    public static string EvictedThrough(IEnumerable<int> databases) =>
+        EvictionPrefix + string.Join(',', databases.Order());
 
     /// <summary>
     /// Returns the sequence in an entry like <see cref="IdempotencyExpiredThrough"/>; 0 if malformed.
@@ -119,6 +121,26 @@ public static class SystemKeys
         || HasPrefix(key, TaskPrefix)
         || HasPrefix(key, ScriptPrefix)
         || key == EventFlags;
+
+    /// <summary>Describes the kind of a system key if this version does not know it. Otherwise returns null.</summary>
+    public static string? DescribeIfUnknown(string key)
+    {
+        if (HasPrefix(key, TaskPrefix) && key.Length > TaskPrefix.Length)
+        {
+            TaskKind kind = TaskKindOf(key);
+            bool isKnownTask = kind != TaskKind.None && Enum.IsDefined(kind);
+            return isKnownTask ? null : $"a deferred task of kind {(int)kind}";
+        }
+
+        bool isKnown =
+            IsShortIdempotencyRecord(key)
+            || IsIdempotencyRecord(key)
+            || IsPage(key)
+            || HasPrefix(key, ScriptPrefix)
+            || HasPrefix(key, EvictionPrefix)
+            || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough or EventFlags;
+        return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
+    }
 
     /// <summary>Formats a key for logs and error messages. A page is named with the id of its tree.</summary>
     public static string NameOf(string key)

@@ -20,6 +20,9 @@ public readonly record struct ValueFormat(
     [property: Id(3)] long Length = 0
 )
 {
+    /// <summary>The highest <see cref="Type"/> that this version knows.</summary>
+    public const byte MaxType = 5;
+
     private const int TreeOffset = 1 + sizeof(long);
 
     /// <summary>Returns the format of plain bytes with a media type.</summary>

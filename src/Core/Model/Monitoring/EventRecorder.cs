@@ -209,6 +209,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         Info("sync", $"{node} syncs from {primary}", $"it needs {needed}");
     }
 
+    internal void UnknownEntryRefused(string primary, string unknown) =>
+        Warning(RefusedKind, $"{node} refuses data of {primary}", $"its version does not know {unknown}; upgrade it");
+
     internal void InSync(long entries, TimeSpan duration)
     {
         string count = entries.ToString("N0", CultureInfo.InvariantCulture);

@@ -64,7 +64,7 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>
     /// Persists a batch as pending. Refuses if the batch does not continue the log, or if <paramref name="epoch"/>, the
-    /// request's epoch, is below <see cref="StoreState.HighestEpoch"/>.
+    /// request's epoch, is below <see cref="StoreState.HighestEpoch"/>. Also refuses <see cref="UnknownEntries"/>.
     /// </summary>
     ValueTask<AppendResult> AppendAsync(long epoch, Batch batch);
 
@@ -100,7 +100,8 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>
     /// Writes a page of changes. Only the last page (<see cref="ChangePage.IsComplete"/>) moves the applied position.
-    /// Returns <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen.
+    /// Returns <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen, or if the page has
+    /// <see cref="UnknownEntries"/>.
     /// </summary>
     ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page);
 
@@ -233,6 +234,9 @@ public enum AppendStatus
 
     /// <summary>The batch does not continue the log.</summary>
     Gap = 2,
+
+    /// <summary>The batch has <see cref="UnknownEntries"/>.</summary>
+    UnknownEntry = 3,
 }
 
 /// <summary>The result of an append, and the end of the log after it.</summary>
@@ -251,8 +255,8 @@ public sealed record KeyScan(string? After, int MaxKeys, int MaxBytes, bool Tomb
 public enum PageOutcome
 {
     /// <summary>
-    /// The page was refused: a higher epoch was seen, or the page does not continue at the store's
-    /// <see cref="SyncCursor"/>.
+    /// The page was refused: a higher epoch was seen, the page has <see cref="UnknownEntries"/>, or it does not
+    /// continue at the store's <see cref="SyncCursor"/>.
     /// </summary>
     Refused = 0,
 

@@ -165,6 +165,11 @@ public sealed record StoreState(
             return AppendStatus.StaleEpoch;
         }
 
+        if (UnknownEntries.Find(batch.Entries) is not null)
+        {
+            return AppendStatus.UnknownEntry;
+        }
+
         // A batch that is in the log already is a repeated request, and counts as persisted.
         bool continuesOrRepeatsLog = batch.Before == Last || IsInLog(batch);
         return IsFullySynced && continuesOrRepeatsLog ? AppendStatus.Persisted : AppendStatus.Gap;
@@ -350,11 +355,12 @@ public sealed record StoreState(
     /// <summary>
     /// Decides whether a page of a full sync may be written. The request's epoch must not be below the highest one
     /// seen. <paramref name="after"/>, the key after which the page begins, must equal <see cref="SyncCursor.After"/>
-    /// of the <see cref="Cursor"/>, or be null for a first page.
+    /// of the <see cref="Cursor"/>, or be null for a first page. The page must have no
+    /// <see cref="UnknownEntries"/>.
     /// </summary>
     public PageDecision EvaluatePage(long epoch, string? after, KeyPage page)
     {
-        if (epoch < HighestEpoch || IsFullySynced)
+        if (epoch < HighestEpoch || IsFullySynced || UnknownEntries.Find(page.Entries) is not null)
         {
             return new PageDecision(IsAccepted: false, this);
         }
@@ -392,12 +398,13 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state after a page of changes, or <see langword="null"/> if a higher epoch was seen. Only the last
-    /// page moves the applied position. An interrupted sync continues at <see cref="SyncedThrough"/>.
+    /// Returns the state after a page of changes, or <see langword="null"/> if a higher epoch was seen or the page has
+    /// <see cref="UnknownEntries"/>. Only the last page moves the applied position. An interrupted sync continues at
+    /// <see cref="SyncedThrough"/>.
     /// </summary>
     public StoreState? AfterChanges(long epoch, ChangePage page)
     {
-        if (epoch < HighestEpoch)
+        if (epoch < HighestEpoch || UnknownEntries.Find(page.Entries) is not null)
         {
             return null;
         }

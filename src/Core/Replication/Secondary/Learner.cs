@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -17,6 +18,9 @@ namespace Diststore.Core.Replication.Secondary;
 internal sealed class Learner(NodeContext context, RoleManager roleManager, MasterView view)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+
+    // An unknown entry can stay until this node is upgraded, and each attempt makes the primary read its page again.
+    private static readonly TimeSpan UnknownEntryPause = TimeSpan.FromSeconds(1);
 
     // Keeps a sync that starts again and again from filling the text log. Each start counts as a failure until the
     // stream begins.
@@ -142,6 +146,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
             if (!await WritePageAsync(cursor?.After, page))
             {
+                await PauseIfUnknownAsync(page.Entries);
                 return null;
             }
 
@@ -209,6 +214,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
             if (!ShouldContinue || !await context.Store.WriteChangesAsync(view.Epoch, page))
             {
+                await PauseIfUnknownAsync(page.Entries);
                 return false;
             }
 
@@ -226,6 +232,23 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         }
 
         return false;
+    }
+
+    // Tells the operator if the store has refused a page because of an entry of a newer version, and then pauses.
+    private async Task PauseIfUnknownAsync(ImmutableArray<Entry> entries)
+    {
+        if (UnknownEntries.Find(entries) is not { } unknown)
+        {
+            return;
+        }
+
+        if (_syncStarts.OnFailure(unknown))
+        {
+            context.Log.UnknownEntryRefused(view.Primary.Name, unknown);
+            context.Events.UnknownEntryRefused(view.Primary.Name, unknown);
+        }
+
+        await context.Delay(UnknownEntryPause);
     }
 
     // Asks the primary to stream new batches, which ReplicationHandler receives. Then waits until the primary ends the

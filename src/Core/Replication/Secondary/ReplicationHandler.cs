@@ -18,6 +18,7 @@ namespace Diststore.Core.Replication.Secondary;
 internal sealed class ReplicationHandler(NodeContext context, RoleManager roleManager)
 {
     private Task _applying = Task.CompletedTask;
+    private long _epochOfUnknownEntry;
     private (long Epoch, LogPosition Last, Task<AppendResult> Result)? _lastAppend;
 
     /// <summary>Persists a batch that continues the log, and applies the log up to the committed position.</summary>
@@ -46,6 +47,11 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         Task<AppendResult> append = AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
         AppendResult result = await append;
+        if (result.Status == AppendStatus.UnknownEntry)
+        {
+            ReportUnknownEntry(request.View, request.Batch);
+        }
+
         return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refuse();
     }
 
@@ -155,6 +161,16 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         Task<AppendResult> result = context.Store.AppendAsync(epoch, batch).AsTask();
         _lastAppend = (epoch, batch.Last, result);
         return result;
+    }
+
+    // Reports once in each view, because the primary repeats the batch until the registry has removed this node.
+    private void ReportUnknownEntry(MasterView view, Batch batch)
+    {
+        if (_epochOfUnknownEntry != view.Epoch)
+        {
+            _epochOfUnknownEntry = view.Epoch;
+            context.Log.UnknownEntryRefused(view.Primary.Name, UnknownEntries.Find(batch.Entries)!);
+        }
     }
 
     private bool AcceptsBatches() =>
