@@ -267,12 +267,18 @@ node_with() {
 # host_with ROLE: prints the IP address of that node.
 host_with() { node_with "$1" | sed -E 's|http://(.*):.*|\1|'; }
 
-# until_complete NUMBER NODES: waits until a node reaches so many nodes, and two of them report to be masters.
+# is_complete NUMBER NODES: succeeds if a node reaches so many nodes, and two of them report to be masters. Sets $state
+# to its /v1/cluster.
+is_complete() {
+  state=$(cluster_of "$1" 2>&1) &&
+    [[ $state == *'"role":"primary"'* && $state == *'"role":"secondary"'* && $state == *'"secondary":"node-'* ]] &&
+    (($(grep -o '"reachable":true' <<<"$state" | wc -l) == $2))
+}
+
+# until_complete NUMBER NODES: waits for that, for at most two minutes.
 until_complete() {
   local deadline=$((SECONDS + 120)) state
-  until state=$(cluster_of "$1" 2>&1) &&
-    [[ $state == *'"role":"primary"'* && $state == *'"role":"secondary"'* && $state == *'"secondary":"node-'* ]] &&
-    (($(grep -o '"reachable":true' <<<"$state" | wc -l) == $2)); do
+  until is_complete "$1" "$2"; do
     ((SECONDS < deadline)) || { say "node-$1 still returns $state, not two masters and $2 nodes"; exit 1; }
     sleep 0.1
   done
