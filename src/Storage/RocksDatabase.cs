@@ -37,6 +37,9 @@ internal sealed class RocksDatabase : IDisposable
     // closing has begun, and equals this constant when the last of those callers has left.
     private const long ClosingOffset = long.MinValue;
 
+    // RocksDB's kForceOptimized: a compaction also rewrites the files of the last level, but each only once.
+    private const byte RewriteLastLevel = 3;
+
     private readonly RocksDbHandle _db;
     private readonly RowCache _rowCache;
     private readonly RocksDbReadOptions _readOptions = new();
@@ -66,6 +69,16 @@ internal sealed class RocksDatabase : IDisposable
     /// RocksDB's own sequence number of its last write. This number is unrelated to the sequence of a log position.
     /// </summary>
     public long Sequence => _db.Sequence;
+
+    /// <summary>The sequence of the oldest open snapshot, or <see langword="null"/> if none is open.</summary>
+    public long? OldestSnapshot
+    {
+        get
+        {
+            long sequence = ReadProperty(ColumnFamily.Meta, "rocksdb.oldest-snapshot-sequence");
+            return sequence == 0 ? null : sequence;
+        }
+    }
 
     /// <summary>The ranges of entries that scans can skip.</summary>
     public TombstoneRanges TombstoneRanges { get; } = new();
@@ -225,6 +238,34 @@ internal sealed class RocksDatabase : IDisposable
     }
 
     /// <summary>
+    /// Rewrites all table files without the rows that no snapshot needs. Reads and writes go on meanwhile. RocksDB
+    /// reports an error of a compaction only to the next write.
+    /// </summary>
+    public unsafe void Compact()
+    {
+        nint options = Native.rocksdb_compactoptions_create();
+
+        // RocksDB's own compactions must go on. Otherwise new files would pile up, and RocksDB would stall the writes.
+        Native.rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+        Native.rocksdb_compactoptions_set_bottommost_level_compaction(options, RewriteLastLevel);
+        foreach (ColumnFamily family in Enum.GetValues<ColumnFamily>())
+        {
+            Native.rocksdb_compact_range_cf_opt(_db.Handle, _db[family], options, null, 0, null, 0);
+        }
+
+        Native.rocksdb_compactoptions_destroy(options);
+    }
+
+    /// <summary>Makes the running <see cref="Compact"/> and all later ones return early. This is no failure.</summary>
+    public void CancelCompactions() => Native.rocksdb_disable_manual_compaction(_db.Handle);
+
+    /// <summary>Returns the size of a family's table files in bytes.</summary>
+    public long TableBytes(ColumnFamily family) => ReadProperty(family, "rocksdb.live-sst-files-size");
+
+    /// <summary>Returns the size of a family's write buffers in bytes.</summary>
+    public long BufferBytes(ColumnFamily family) => ReadProperty(family, "rocksdb.cur-size-all-mem-tables");
+
+    /// <summary>
     /// Returns the exception for a failure. If this is the first failure, also sets <see cref="Failure"/> and reports
     /// the failure.
     /// </summary>
@@ -264,6 +305,11 @@ internal sealed class RocksDatabase : IDisposable
     }
 
     private static bool IsCorruption(string reason) => reason.StartsWith("Corruption", StringComparison.Ordinal);
+
+    private long ReadProperty(ColumnFamily family, string name) =>
+        Native.rocksdb_property_int_cf(_db.Handle, _db[family], name, out long value) == 0
+            ? value
+            : throw new InvalidOperationException($"RocksDB has no property {name}");
 
     // Returns false only if a memory-only read would need the disk. A missing row gives true and the default result.
     [SkipLocalsInit]

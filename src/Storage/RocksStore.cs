@@ -40,6 +40,7 @@ public sealed partial class RocksStore : IStore
     private readonly ReadThreads _listingScans;
     private readonly StoreWriter _writer;
     private readonly GroupCommitter _committer;
+    private readonly Compactor _compactor;
     private readonly StorageInstruments _instruments;
     private readonly Quarantine _quarantine;
     private int _disposed;
@@ -64,7 +65,9 @@ public sealed partial class RocksStore : IStore
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId, options.TimeProvider);
-        _writer = new StoreWriter(_rocksDb, cache, directory, _instruments, options, opened);
+        long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes);
+        var compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
+        _writer = new StoreWriter(_rocksDb, cache, compactionPolicy, directory, _instruments, options, opened);
         _committer = new GroupCommitter(
             _writer,
             _rocksDb,
@@ -73,6 +76,7 @@ public sealed partial class RocksStore : IStore
             options.TimeProvider,
             options.NodeName
         );
+        _compactor = new Compactor(_rocksDb, compactionPolicy, _committer, _instruments, options);
         _instruments.Observe(() => State);
     }
 
@@ -481,7 +485,7 @@ public sealed partial class RocksStore : IStore
     public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default) =>
         _backup.WriteAsync(destination, cancellationToken);
 
-    /// <summary>Completes and fsyncs queued writes, waits for readers, and closes the database.</summary>
+    /// <summary>Cancels a compaction, fsyncs queued writes, waits for readers, and closes the database.</summary>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _disposed, 1) != 0)
@@ -490,6 +494,7 @@ public sealed partial class RocksStore : IStore
         }
 
         // Joining threads here would block the caller's scheduler.
+        await RunOnOwnThreadAsync(_compactor.Dispose);
         await RunOnOwnThreadAsync(_committer.Dispose);
         await _rocksDb.CloseAsync();
         _snapshots.Dispose();

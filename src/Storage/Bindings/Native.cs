@@ -106,6 +106,35 @@ internal static unsafe partial class Native
     public static partial void rocksdb_flushoptions_destroy(nint options);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_compact_range_cf_opt(
+        nint db,
+        nint family,
+        nint compactOptions,
+        byte* firstKey,
+        nuint firstKeyLength,
+        byte* lastKey,
+        nuint lastKeyLength
+    );
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_disable_manual_compaction(nint db);
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_compactoptions_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_destroy(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_set_exclusive_manual_compaction(nint options, byte value);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compactoptions_set_bottommost_level_compaction(nint options, byte value);
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int rocksdb_property_int_cf(nint db, nint family, string name, out long value);
+
+    [LibraryImport(Library)]
     public static partial nint rocksdb_writebatch_create();
 
     [LibraryImport(Library)]

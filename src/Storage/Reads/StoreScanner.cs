@@ -164,13 +164,11 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         }
     }
 
-    // The last tombstone may be within a known range. The new range replaces that one, and so must reach as far.
     private void EndRange(List<string> tombstones, Snapshot snapshot)
     {
         if (tombstones.Count >= MinTombstonesInRange)
         {
-            string end = rocksDb.TombstoneRanges.FindEnd(tombstones[^1], snapshot.Sequence) ?? tombstones[^1];
-            rocksDb.TombstoneRanges.Add(tombstones[0], end, snapshot.Sequence);
+            rocksDb.TombstoneRanges.Add(tombstones[0], tombstones[^1], snapshot.Sequence);
         }
 
         tombstones.Clear();

@@ -72,6 +72,10 @@ internal sealed class RowBatch : IDisposable
         {
             _rocksDb.TombstoneRanges.OnCreating(entry.Key, _rocksDb.Sequence);
         }
+        else if (wasLive && entry.IsTombstone)
+        {
+            _rocksDb.TombstoneRanges.OnDeleting(entry.Key, _rocksDb.Sequence);
+        }
 
         long orderedAtTicks = orderedAt.UtcTicks;
         _keyBuffer.Clear().Tail(entry.Key);
@@ -128,6 +132,11 @@ internal sealed class RowBatch : IDisposable
     {
         RowMetadata? old = FindExisting(key, existing);
         RemoveOldRowsAndCounts(key, old, keepValueRow: false);
+        if (old is { TombstoneTicks: null })
+        {
+            _rocksDb.TombstoneRanges.OnDeleting(key, _rocksDb.Sequence);
+        }
+
         MoveInLengthIndex(key, from: old?.Length ?? default, to: default);
         Delete(ColumnFamily.Entries, _keyBuffer.Clear().Tail(key));
         _changedMetadata[key] = null;

@@ -22,6 +22,7 @@ namespace Diststore.Storage.Writes;
 internal sealed class StoreWriter(
     RocksDatabase rocksDb,
     EntryCache cache,
+    CompactionPolicy compactionPolicy,
     DataDirectory directory,
     StorageInstruments instruments,
     RocksStoreOptions options,
@@ -216,8 +217,18 @@ internal sealed class StoreWriter(
         }
 
         _state = next;
+        compactionPolicy.OnWritten(next.LiveBytes, rocksDb.Sequence);
         directory.RecordWritten(rocksDb.Sequence);
         instruments.OnBatchWritten(rows.Bytes);
+    }
+
+    /// <summary>Writes all meta rows again, so that they have a second copy after a compaction.</summary>
+    public bool RepeatMeta()
+    {
+        _manifestLengthAtFullMetaWrite = -1;
+        using var rows = NewRowBatch();
+        Write(rows, State, evenIfUnchanged: true);
+        return true;
     }
 
     // Usually writes only the meta rows that change. Writes all meta rows again whenever RocksDB has written new table

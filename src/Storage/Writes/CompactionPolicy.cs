@@ -1,0 +1,102 @@
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Storage.Writes;
+
+/// <summary>
+/// Decides when the <see cref="Compactor"/> runs: once the live bytes have fallen to half of their peak, and by at
+/// least <see cref="MinFreedBytes"/>. So a compaction never rewrites more live bytes than were deleted. Sequences are
+/// those of RocksDB. Thread-safe.
+/// </summary>
+internal sealed class CompactionPolicy
+{
+    public const long MinFreedBytes = 64 << 20;
+
+    // The approximate size of an entry on disk besides its key and value: the header of its row, and its index rows.
+    private const int EntryOverheadBytes = 100;
+
+    // Stays free for the writes that arrive during a compaction.
+    private const long ReserveBytes = 64 << 20;
+
+    private readonly Lock _lock = new(); // guards all other fields
+    private long _peakBytes; // the most live bytes since a compaction last became due
+    private long? _dueSince;
+
+    /// <summary>
+    /// Starts with the state of a store that was just opened. The peak is not stored, so this estimates it from the
+    /// size of the table files. Otherwise a restart after the deletes would keep the space for good.
+    /// </summary>
+    public CompactionPolicy(StoreState state, long tableBytes, long sequence)
+    {
+        _peakBytes = tableBytes - OverheadBytes(state);
+        OnWritten(state.LiveBytes, sequence);
+    }
+
+    /// <summary>True if a compaction is due, although it may still have to wait.</summary>
+    public bool IsDue
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _dueSince is not null;
+            }
+        }
+    }
+
+    /// <summary>Returns the free bytes that a compaction needs, because it deletes the old files last.</summary>
+    /// <param name="state">The store's state.</param>
+    /// <param name="tombstoneIndexBytes">The size of the tombstone index. The tombstones take up to twice that.</param>
+    /// <param name="bufferBytes">The size of the write buffers, which are flushed first.</param>
+    public static long RequiredFreeBytes(StoreState state, long tombstoneIndexBytes, long bufferBytes) =>
+        state.LiveBytes + OverheadBytes(state) + (2 * tombstoneIndexBytes) + bufferBytes + ReserveBytes;
+
+    /// <summary>Records the live bytes after the write with this sequence.</summary>
+    public void OnWritten(long liveBytes, long sequence)
+    {
+        lock (_lock)
+        {
+            _peakBytes = Math.Max(_peakBytes, liveBytes);
+            if (liveBytes <= _peakBytes / 2 && _peakBytes - liveBytes >= MinFreedBytes)
+            {
+                _peakBytes = liveBytes;
+                _dueSince = sequence;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns true, once, if a compaction is due and no snapshot is older than the deletes that made it due. Such a
+    /// snapshot would keep the deleted rows.
+    /// </summary>
+    /// <param name="readOldestSnapshot">Returns the sequence of the oldest open snapshot, or null.</param>
+    public bool TryStart(Func<long?> readOldestSnapshot)
+    {
+        long? dueSince;
+        lock (_lock)
+        {
+            dueSince = _dueSince;
+        }
+
+        // RocksDB is asked outside the lock, because the writer thread takes the lock after each write.
+        if (dueSince is null || readOldestSnapshot() < dueSince)
+        {
+            return false;
+        }
+
+        lock (_lock)
+        {
+            // If the live bytes have halved again meanwhile, the next compaction stays due.
+            if (_dueSince == dueSince)
+            {
+                _dueSince = null;
+            }
+        }
+
+        return true;
+    }
+
+    private static long OverheadBytes(StoreState state) =>
+        ((state.Entries + state.Idempotency.Count) * EntryOverheadBytes)
+        + state.ShortIdempotencySize
+        + state.LocalBytes;
+}
