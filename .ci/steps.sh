@@ -4,10 +4,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 results=$(mktemp -d "${TMPDIR:-/tmp}/diststore-ci.XXXXXX")
 small=$results/small
+medium=$results/medium
 here=$results/here
 cleanup() {
   cd /
-  for mounted in "$small" "$here"; do ! mountpoint -q "$mounted" || umount "$mounted"; done
+  for mounted in "$small" "$medium" "$here"; do ! mountpoint -q "$mounted" || umount "$mounted"; done
   rm -rf --one-file-system "$results"
 }
 trap cleanup EXIT
@@ -130,9 +131,10 @@ install_for_tests() {
   fi
 }
 
-# A small disk for the tests that fill one.
-mkdir "$small"
+# Small disks for the tests that fill one.
+mkdir "$small" "$medium"
 if mount -t tmpfs -o size=40m tmpfs "$small" 2>/dev/null; then export DISTSTORE_SMALL_DISK=$small; fi
+if mount -t tmpfs -o size=400m tmpfs "$medium" 2>/dev/null; then export DISTSTORE_MEDIUM_DISK=$medium; fi
 
 # Some tests run the built programs as another user, who may not have access to this folder.
 if ! setpriv --reuid=65534 --regid=65534 --clear-groups test -r "$PWD/README.md"; then

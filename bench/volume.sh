@@ -3,10 +3,11 @@
 #   a  listings of long keys            d  many entries that expire in the same second
 #   b  listings of large values         e  a thousand change streams
 #   c  removal of many tombstones       f  hundreds of slow senders
+#   g  disk space after FLUSHDB         h  SCAN after many locks with random names
 # No data may be missing, no write may fail, the epoch must not change, and memory and latency have limits. Prints a
 # table in Markdown. The exit code is 1 if a limit was exceeded.
 #
-#   bench/volume.sh [--small] [a b c d e f]        default: all phases; --small uses a tenth of the data, for CI
+#   bench/volume.sh [--small] [a b c d e f g h]      default: all phases; --small uses a tenth of the data, for CI
 set -euo pipefail
 small=
 if [[ ${1:-} == --small ]]; then
@@ -17,7 +18,7 @@ fi
 # Each phase runs in its own process, with its own servers and files.
 if [[ ${1:-} != --phase ]]; then
   phases=("${@:-}")
-  if [[ -z ${phases[*]} ]]; then phases=(a b c d e f); fi
+  if [[ -z ${phases[*]} ]]; then phases=(a b c d e f g h); fi
   rows=$(mktemp "${TMPDIR:-/tmp}/diststore-volume.XXXXXX")
   trap 'rm -f "$rows"' EXIT
   for phase in "${phases[@]}"; do
@@ -253,6 +254,93 @@ phase_f() {
   unsample
   row "$senders connections that send 12 MB at 300 B/s: memory of the node up by" $(($(cat "$work/slow.silo-3") - start)) '<=' 128 MiB
   row "posts of others at that node that failed" "$(failed_writes posts)" '<=' 0
+  row "changes of the epoch" $(($(epoch) - before)) '<=' 0
+}
+
+redis_port=$((base + 6))
+start_with_redis() {
+  need redis-cli:redis-tools
+  start_with --Diststore:Redis:Port="$redis_port" --Diststore:Redis:LocalCachePort=$((base + 7))
+  redis_host=127.1.3.$(primary)
+}
+redis() { redis-cli -h "$redis_host" -p "$redis_port" "$@"; }
+# pipe DATABASE: sends the commands of the standard input, and fails if one of them does.
+pipe() { redis -n "$1" --pipe --pipe-timeout 0 >/dev/null; }
+# fill DATABASE MIB BYTES: stores values of random characters, which RocksDB cannot compress.
+fill() {
+  head -c $((($2 << 20) / $3 * $3 * 3 / 4)) /dev/urandom | base64 -w "$3" |
+    awk '{ printf "*3\r\n$3\r\nSET\r\n$16\r\nkey:%012d\r\n$%d\r\n%s\r\n", NR, length($0), $0 }' | pipe "$1"
+}
+# Prints the size of all data directories in MiB. du fails if RocksDB deletes a file meanwhile, but prints the sum.
+disk_mib() { { du -sm "$work/data" 2>/dev/null || true; } | cut -f1; }
+compactions() { cat "$work"/silo-*.log | grep -c 'Compacted the store' || true; }
+
+phase_g() {
+  local mib=570 before bytes full began compacted
+  if [[ $small ]]; then mib=150; fi # a store compacts only after 64 MiB were deleted
+  start_with_redis
+  before=$(epoch)
+  for bytes in 1000 100000; do
+    fill 1 "$mib" "$bytes"
+    full=$(disk_mib)
+    began=$SECONDS
+    redis -n 1 FLUSHDB >/dev/null
+    until (($(disk_mib) <= full / 2 || SECONDS - began > 60)); do sleep 0.5; done
+    row "FLUSHDB of $mib MiB in values of $bytes bytes: both masters' $full MiB are halved after" $((SECONDS - began)) '<=' 60 s
+  done
+
+  # Both masters now have to rewrite the data of another database.
+  fill 2 $((mib / 2)) 100000
+  fill 1 "$mib" 100000
+  windows without 3
+  compacted=$(compactions)
+  redis -n 1 FLUSHDB >/dev/null
+  both_compacted() { (($(compactions) >= compacted + 2)); }
+  until_done meanwhile both_compacted
+  latency "both masters compact $((mib / 2)) MiB"
+  row "changes of the epoch" $(($(epoch) - before)) '<=' 0
+  grep -h 'Compacted the store' "$work"/silo-*.log >&2
+}
+
+# locks COUNT: sets and deletes locks with random names.
+locks() {
+  head -c $(($1 * 12)) /dev/urandom | base64 -w 16 |
+    awk '{ printf "*3\r\n$3\r\nSET\r\n$21\r\nlock:%s\r\n$1\r\n1\r\n*2\r\n$3\r\nDEL\r\n$21\r\nlock:%s\r\n", $0, $0 }' | pipe 1
+}
+# Prints the number of calls of a whole SCAN, at most 1,000. Fails if the scan misses one of the 21 keys that stay.
+scan_calls() {
+  local cursor=0 calls=0
+  : >"$work/scanned"
+  while ((calls == 0 || (cursor != 0 && calls < 1000))); do
+    redis -n 1 SCAN "$cursor" >"$work/reply"
+    cursor=$(head -1 "$work/reply")
+    cat "$work/reply" >>"$work/scanned"
+    calls=$((calls + 1))
+  done
+  (($(grep -c ':kept$' "$work/scanned") == 21)) || { say "SCAN has missed a key"; exit 1; }
+  echo "$calls"
+}
+
+phase_h() {
+  local count=$((500000 / divisor)) before letter i locking
+  start_with_redis
+  before=$(epoch)
+  for letter in {a..u}; do redis -n 1 SET "lock:$letter:kept" 1 >/dev/null; done
+  locks "$count"
+  say "calls of the first SCAN: $(scan_calls)"
+  for i in 1 2 3 4 5; do
+    locks 10000
+    scan_calls >>"$work/calls.between"
+  done
+  row "SCAN after $count locks, and after each 10,000 more: most calls" "$(sort -g "$work/calls.between" | tail -1)" '<=' 5
+  locks $((count / 5)) &
+  locking=$!
+  while
+    scan_calls >>"$work/calls.during"
+    kill -0 "$locking" 2>/dev/null
+  do sleep 0.2; done
+  wait "$locking"
+  row "SCAN while locks go on: most calls in $(wc -l <"$work/calls.during") scans" "$(sort -g "$work/calls.during" | tail -1)" '<=' 5
   row "changes of the epoch" $(($(epoch) - before)) '<=' 0
 }
 

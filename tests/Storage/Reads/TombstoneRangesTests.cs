@@ -1,3 +1,4 @@
+using CsCheck;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Reads;
 
@@ -95,6 +96,79 @@ public sealed class TombstoneRangesTests : IDisposable
         Assert.Null(ranges.FindEnd("b", snapshot: 6));
     }
 
+    [Fact]
+    public void A_busy_lock_with_a_fixed_name_leaves_the_halves_to_running_scans()
+    {
+        var ranges = new TombstoneRanges();
+        ranges.Add("a", "z", snapshot: 1);
+        for (int sequence = 1; sequence < 20_000; sequence += 2)
+        {
+            ranges.OnCreating("m", after: sequence);
+            ranges.OnDeleting("m", after: sequence + 1);
+        }
+
+        Assert.Equal("m", ranges.FindEnd("b", snapshot: 19_990));
+        Assert.Equal("z", ranges.FindEnd("m", snapshot: 19_990));
+    }
+
+    [Theory, Trait("Category", "long")]
+    [InlineData(100)]
+    [InlineData(10_000)]
+    public async Task Scans_stay_short_while_locks_with_new_names_come_and_go(int heldAtOnce)
+    {
+        await using RocksStore store = _folder.Open();
+        var random = new Random(1);
+        string[] live = [.. NewNames(21).Order(StringComparer.Ordinal)];
+        await store.WriteAsync([.. live.Select(static key => (key, (string?)"live"))]);
+        await store.WriteAsync([.. NewNames(40_000).Select(static key => (key, (string?)null))]);
+        using (IKeyReader first = store.OpenSnapshot())
+        {
+            AssertScan(first, live, prefix: "", maxKeys: 1000);
+        }
+
+        for (int round = 0; round < 4; round++)
+        {
+            for (int locks = 0; locks < 10_000; locks += heldAtOnce)
+            {
+                await LockAndUnlockAsync(heldAtOnce);
+            }
+
+            // The scan's snapshot is older than the latest deletes.
+            using IKeyReader reader = store.OpenSnapshot();
+            await LockAndUnlockAsync(100);
+            Assert.InRange(AssertScan(reader, live, prefix: "", maxKeys: 1000), live.Length, HeaderScan.MaxRows);
+        }
+
+        string[] NewNames(int count) => [.. Enumerable.Range(0, count).Select(_ => $"lock:{random.NextInt64():x16}")];
+
+        async Task LockAndUnlockAsync(int count)
+        {
+            string[] names = NewNames(count);
+            await store.WriteAsync([.. names.Select(static key => (key, (string?)"held"))]);
+            await store.WriteAsync([.. names.Select(static key => (key, (string?)null))]);
+        }
+    }
+
+    [Fact, Trait("Category", "long")]
+    public void No_range_hides_a_key_that_is_live_in_a_snapshot_of_any_age()
+    {
+        Gen.Select(Gen.Enum<Step>(), Gen.Int[0, Model.KeyCount - 1], Gen.Int[0, 5])
+            .Array[1, 40]
+            .Sample(
+                static steps =>
+                {
+                    var model = new Model();
+                    foreach ((Step step, int key, int age) in steps)
+                    {
+                        model.Run(step, key, age);
+                        model.AssertNothingIsHidden();
+                    }
+                },
+                iter: 300,
+                threads: 1
+            );
+    }
+
     private static string Key(int number) => $"k{number:00000}";
 
     // Returns the number of rows that were read.
@@ -111,5 +185,93 @@ public sealed class TombstoneRangesTests : IDisposable
             pages.SelectMany(static page => page.Headers).Select(static header => header.Key)
         );
         return pages.Sum(static page => page.ScannedRows);
+    }
+
+    private enum Step
+    {
+        Toggle,
+        ToggleInSameWrite,
+        Scan,
+        ManyLocks,
+    }
+
+    // Keeps the live keys of every snapshot. A snapshot's sequence is its index.
+    private sealed class Model
+    {
+        public const int KeyCount = 6;
+
+        private readonly TombstoneRanges _ranges = new();
+        private readonly List<HashSet<int>> _snapshots =
+        [
+            [],
+            [],
+        ];
+
+        private int Newest => _snapshots.Count - 1;
+
+        public void Run(Step step, int key, int age)
+        {
+            switch (step)
+            {
+                case Step.Toggle:
+                    _snapshots.Add([.. _snapshots[^1]]);
+                    Toggle(key);
+                    break;
+                case Step.ToggleInSameWrite:
+                    Toggle(key);
+                    break;
+                case Step.Scan:
+                    // The newest write may be unfinished, so no scan has its snapshot yet.
+                    Scan(key, snapshot: Math.Max(0, Newest - 1 - age));
+                    break;
+                case Step.ManyLocks:
+                    // Enough to run the waiting joins. The higher counts also overflow the list of created keys.
+                    _ranges.Add("x", "z", Newest - 1);
+                    for (int i = 0; i < 2100 + (age * 500); i++)
+                    {
+                        _ranges.OnCreating("y", after: Newest - 1);
+                        _ranges.OnDeleting("y", after: Newest - 1);
+                    }
+
+                    _snapshots.Add([.. _snapshots[^1]]);
+                    _snapshots.Add([.. _snapshots[^1]]);
+                    break;
+            }
+        }
+
+        public void AssertNothingIsHidden()
+        {
+            for (int snapshot = 0; snapshot <= Newest; snapshot++)
+            {
+                for (int key = 0; key < KeyCount; key++)
+                {
+                    if (_ranges.FindEnd(Key(key), snapshot) is { } end)
+                    {
+                        Assert.DoesNotContain(_snapshots[snapshot], live =>
+                            live > key && string.CompareOrdinal(Key(live), end) < 0
+                        );
+                    }
+                }
+            }
+        }
+
+        private void Toggle(int key)
+        {
+            if (_snapshots[^1].Remove(key))
+            {
+                _ranges.OnDeleting(Key(key), after: Newest - 1);
+            }
+            else
+            {
+                _snapshots[^1].Add(key);
+                _ranges.OnCreating(Key(key), after: Newest - 1);
+            }
+        }
+
+        private void Scan(int start, int snapshot)
+        {
+            int end = _snapshots[snapshot].Where(live => live > start).DefaultIfEmpty(KeyCount).Min();
+            _ranges.Add(Key(start), Key(end), snapshot);
+        }
     }
 }

@@ -1,0 +1,179 @@
+using System.Collections.Concurrent;
+using Diststore.Core.Model.Stores;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Storage.Tests.Writes;
+
+/// <summary>A quiet <see cref="RocksStore"/> returns the space of deleted entries.</summary>
+[Trait("Category", "long")]
+public sealed class CompactorTests : IDisposable
+{
+    private const int DataBytes = 80 << 20;
+    private const int LongValueBytes = 100_000;
+    private const int StartedEvent = 20;
+    private const int CompactedEvent = 21;
+    private const int NoRoomEvent = 22;
+
+    private readonly TestFolder _folder = new();
+    private readonly TestTime _time = new();
+    private readonly EventLog _log = new();
+
+    private RocksStoreOptions Options => _folder.Options with { TimeProvider = _time, Logger = _log };
+
+    public void Dispose() => _folder.Dispose();
+
+    [Theory]
+    [InlineData(1000)]
+    [InlineData(LongValueBytes)]
+    public async Task Deleting_all_keys_frees_most_of_the_disk(int valueBytes)
+    {
+        await using (RocksStore store = RocksStore.Open(Options))
+        {
+            await FillAsync(store, valueBytes);
+            await DeleteAsync(store, valueBytes);
+
+            await UntilSpaceIsFreeAsync(Options);
+        }
+
+        await using RocksStore reopened = RocksStore.Open(Options);
+        Assert.Equal("1", (await reopened.ReadAsync("kept")).Text());
+        Assert.Equal(1, reopened.State.Entries);
+    }
+
+    [Fact]
+    public async Task An_older_snapshot_keeps_its_values_and_the_space_returns_after_its_release()
+    {
+        await using RocksStore store = RocksStore.Open(Options);
+        await FillAsync(store, LongValueBytes);
+        using (IKeyReader snapshot = store.OpenSnapshot())
+        {
+            await DeleteAsync(store, LongValueBytes);
+            for (int i = 0; i < 20; i++)
+            {
+                _time.AdvanceSeconds(1);
+                await store.WriteAsync(("kept", "1"));
+                Assert.NotNull(snapshot.Read($"k{i:000000}", needsValue: true).Header);
+            }
+
+            Assert.DoesNotContain(StartedEvent, _log.Events);
+        }
+
+        await UntilSpaceIsFreeAsync(Options);
+    }
+
+    [Fact]
+    public async Task Writes_pass_a_compaction_and_stopping_cancels_it_until_the_next_start()
+    {
+        using var mayCompact = new ManualResetEventSlim();
+        _log.OnStarted = () => mayCompact.Wait(Eventually.Timeout);
+        await using (RocksStore store = RocksStore.Open(Options))
+        {
+            await FillAsync(store, LongValueBytes);
+            await DeleteAsync(store, LongValueBytes);
+            await UntilLoggedAsync(StartedEvent);
+            await store.WriteAsync(("kept", "2"));
+
+            Task stopping = store.DisposeAsync().AsTask();
+            await Eventually.TrueAsync(() => !_time.HasTimer(TimeSpan.FromSeconds(1)));
+            mayCompact.Set();
+            await stopping;
+
+            Assert.Null(store.Failure);
+            Assert.DoesNotContain(CompactedEvent, _log.Events);
+            Assert.Equal(LogLevel.Information, _log.HighestLevel);
+            Assert.InRange(FolderBytes(Options), DataBytes / 2, long.MaxValue);
+        }
+
+        await using RocksStore reopened = RocksStore.Open(Options);
+        await UntilSpaceIsFreeAsync(Options);
+        Assert.Equal("2", (await reopened.ReadAsync("kept")).Text());
+    }
+
+    // Needs an empty file system of 400 to 1,000 MiB: `mount -t tmpfs -o size=400m none /mnt/medium`.
+    [SkippableFact]
+    public async Task On_a_nearly_full_disk_the_compaction_waits_for_room()
+    {
+        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
+        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_MEDIUM_DISK names no file system that the test may fill");
+        Assert.InRange(new DriveInfo(disk).TotalSize, 400 << 20, 1000 << 20);
+        RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
+        string ballast = Path.Combine(disk, "ballast");
+        await using (RocksStore store = RocksStore.Open(options))
+        {
+            await FillAsync(store, LongValueBytes);
+        }
+
+        // The restart frees the log now, and not after the disk was filled.
+        await using (RocksStore store = RocksStore.Open(options))
+        {
+            await DeleteAsync(store, LongValueBytes);
+            await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk).AvailableFreeSpace - (16 << 20)]);
+
+            await UntilLoggedAsync(NoRoomEvent);
+            Assert.DoesNotContain(StartedEvent, _log.Events);
+
+            File.Delete(ballast);
+            await UntilSpaceIsFreeAsync(options);
+            Assert.Null(store.Failure);
+        }
+
+        RocksStore.Wipe(options.Path);
+    }
+
+    private static async Task FillAsync(RocksStore store, int valueBytes)
+    {
+        await store.FillAsync(DataBytes / valueBytes, valueBytes, perBatch: (1 << 20) / valueBytes);
+        await store.WriteAsync(("kept", "1"));
+    }
+
+    private static Task DeleteAsync(RocksStore store, int valueBytes) =>
+        store.WriteAsync([
+            .. Enumerable.Range(0, DataBytes / valueBytes).Select(static i => ($"k{i:000000}", (string?)null)),
+        ]);
+
+    // FileInfo.Exists caches the length, so a file that RocksDB deletes meanwhile causes no error.
+    private static long FolderBytes(RocksStoreOptions options) =>
+        new DirectoryInfo(options.Path).EnumerateFiles().Sum(static file => file.Exists ? file.Length : 0);
+
+    private Task UntilLoggedAsync(int eventId) =>
+        _time.AdvanceUntilAsync(() => Task.FromResult(_log.Events.Contains(eventId)));
+
+    private async Task UntilSpaceIsFreeAsync(RocksStoreOptions options)
+    {
+        await _time.AdvanceUntilAsync(() => Task.FromResult(FolderBytes(options) < DataBytes / 4));
+        await UntilLoggedAsync(CompactedEvent);
+    }
+
+    private sealed class EventLog : ILogger<RocksStore>
+    {
+        private readonly ConcurrentQueue<(int Id, LogLevel Level)> _events = [];
+
+        /// <summary>Runs on the compaction's thread, just before the compaction.</summary>
+        public Action? OnStarted { get; set; }
+
+        public IEnumerable<int> Events => _events.Select(static logged => logged.Id);
+
+        public LogLevel HighestLevel => _events.Max(static logged => logged.Level);
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => true;
+
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        )
+        {
+            _events.Enqueue((eventId.Id, logLevel));
+            if (eventId.Id == StartedEvent)
+            {
+                OnStarted?.Invoke();
+            }
+        }
+    }
+}
