@@ -65,7 +65,10 @@ public sealed partial class RocksStore : IStore
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId, options.TimeProvider);
-        long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes);
+
+        // A tombstone has a row in its own index, in the entries and in the change index. No compaction frees these.
+        long tombstoneBytes = 3 * _rocksDb.TableBytes(ColumnFamily.Tombstones);
+        long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes) - tombstoneBytes;
         var compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
         _writer = new StoreWriter(_rocksDb, cache, compactionPolicy, directory, _instruments, options, opened);
         _committer = new GroupCommitter(

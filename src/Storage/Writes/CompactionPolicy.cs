@@ -47,8 +47,15 @@ internal sealed class CompactionPolicy
     /// <param name="state">The store's state.</param>
     /// <param name="tombstoneIndexBytes">The size of the tombstone index. The tombstones take up to twice that.</param>
     /// <param name="bufferBytes">The size of the write buffers, which are flushed first.</param>
-    public static long RequiredFreeBytes(StoreState state, long tombstoneIndexBytes, long bufferBytes) =>
-        state.LiveBytes + OverheadBytes(state) + (2 * tombstoneIndexBytes) + bufferBytes + ReserveBytes;
+    /// <param name="isSnapshotOpen">True if a snapshot may keep values that were deleted since the compaction is due.</param>
+    public long RequiredFreeBytes(StoreState state, long tombstoneIndexBytes, long bufferBytes, bool isSnapshotOpen)
+    {
+        lock (_lock)
+        {
+            long keptBytes = isSnapshotOpen ? _peakBytes : state.LiveBytes;
+            return keptBytes + OverheadBytes(state) + (2 * tombstoneIndexBytes) + bufferBytes + ReserveBytes;
+        }
+    }
 
     /// <summary>Records the live bytes after the write with this sequence.</summary>
     public void OnWritten(long liveBytes, long sequence)

@@ -54,10 +54,10 @@ internal sealed partial class Compactor : IDisposable
         {
             while (await _timer.WaitForNextTickAsync() && _rocksDb.Failure is null)
             {
+                long startedAt = _options.TimeProvider.GetTimestamp();
                 if (_policy.IsDue && await CompactOnOwnThreadAsync())
                 {
-                    // This write also fails the store if the compaction has met an error.
-                    await _committer.RunAsync(CompletionPoint.Fsynced, static writer => writer.RepeatMeta());
+                    await FinishAsync(startedAt);
                 }
             }
         }
@@ -83,29 +83,34 @@ internal sealed partial class Compactor : IDisposable
             return false;
         }
 
-        long startedAt = _options.TimeProvider.GetTimestamp();
         LogStarted(_options.Logger, _options.Path);
 
         // RocksDB deletes a file of its write-ahead log only after all families have flushed their rows of that file.
         _rocksDb.Flush();
         _rocksDb.Compact();
+        return true;
+    }
+
+    private async Task FinishAsync(long startedAt)
+    {
+        // This write also fails the store, and throws, if the compaction has met an error.
+        await _committer.RunAsync(CompletionPoint.Fsynced, static writer => writer.RepeatMeta());
         if (!_isStopping)
         {
             long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes);
             double seconds = _options.TimeProvider.GetElapsedTime(startedAt).TotalSeconds;
             LogCompacted(_options.Logger, _options.Path, tableBytes, seconds);
         }
-
-        return true;
     }
 
     // A compaction that fills the disk would fail the store.
     private bool HasRoom()
     {
-        long required = CompactionPolicy.RequiredFreeBytes(
+        long required = _policy.RequiredFreeBytes(
             _committer.State,
             _rocksDb.TableBytes(ColumnFamily.Tombstones) + _rocksDb.BufferBytes(ColumnFamily.Tombstones),
-            Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes)
+            Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes),
+            isSnapshotOpen: _rocksDb.OldestSnapshot is not null
         );
         DiskStats disk = _instruments.ReadDiskStats();
         bool hasRoom = disk.FreeBytes >= required;

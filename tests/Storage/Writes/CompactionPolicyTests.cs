@@ -53,6 +53,19 @@ public sealed class CompactionPolicyTests
         Assert.False(policy.IsDue);
     }
 
+    [Fact]
+    public void A_snapshot_needs_room_for_the_values_that_were_deleted_after_it()
+    {
+        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1);
+        policy.OnWritten(2000 * MiB, sequence: 2);
+        policy.OnWritten(1000 * MiB, sequence: 3);
+        policy.OnWritten(550 * MiB, sequence: 4);
+        StoreState state = StoreState.Empty with { LiveBytes = 550 * MiB };
+
+        Assert.Equal((550 + 64) * MiB, policy.RequiredFreeBytes(state, 0, 0, isSnapshotOpen: false));
+        Assert.Equal((1000 + 64) * MiB, policy.RequiredFreeBytes(state, 0, 0, isSnapshotOpen: true));
+    }
+
     [Theory]
     [InlineData(0, 0, true)]
     [InlineData(1000, 400, false)]
