@@ -29,38 +29,43 @@ power_off() {
   for name; do running_in "$name" | xargs -r kill -KILL; done
 }
 
-# start_load URL: starts four writers and four readers.
+# start_load URL: starts four writers and four readers. A writer's value is its key without the last number.
 start_load() {
-  local client
+  local client value
   load=()
+  round=$((${round:-0} + 1))
   for client in 1 2 3 4; do
-    ask_on "writer-$client" PUT -d value "$1/v1/kv/load-$client-[1-100000]"
+    value=load-$round-$client
+    ask_on "writer-$client" PUT -d "$value" "$1/v1/kv/$value-[1-100000]"
     ask_on "reader-$client" GET "$1/v1/kv/key-[1-200]#[1-1000]"
   done
+  until_ok 30 "the first answers for every client" all_go_on "$(answers)"
 }
 
-# ask_on FILE METHOD ARGUMENT...: sends fifty requests a second. Writes the status and time of each to the file.
+# ask_on FILE METHOD ARGUMENT...: sends fifty requests a second. Writes the status, time and URL of each to the file.
 ask_on() {
+  : >"$work/$1" # otherwise `answers` could count those of the last load
   nsenter --net="/run/netns/$id-hub" stdbuf -oL curl -s --rate 50/s -m 30 -H "@$work/header" -o /dev/null \
-    -w "$2 %{http_code} %{time_total}\n" -X "$2" "${@:3}" >"$work/$1" &
+    -w "$2 %{http_code} %{time_total} %{url}\n" -X "$2" "${@:3}" >"$work/$1" &
   load+=($!)
 }
 
-# answers: prints the number of responses of each client.
-answers() { for file in "$work"/{writer,reader}-?; do wc -l <"$file"; done; }
-all_go_on() { paste <(echo "$1") <(answers) | awk '$2 < $1 + 2 { exit 1 }'; }
+# answers: prints the number of successful requests of each client.
+answers() { for file in "$work"/{writer,reader}-?; do grep -c '^[A-Z]* 20' "$file" || true; done; }
+all_go_on() { paste <(echo "$1") <(answers) | awk '$2 < $1 + 30 { exit 1 }'; }
 
-# end_load: fails if a request has failed, or if a client gets no more answers.
+# end_load [PATTERN]: fails if a request has failed with a status that does not match, or if a client gets no more answers.
 end_load() {
   until_ok 30 "further answers for every client" all_go_on "$(answers)"
   kill "${load[@]}"
   wait "${load[@]}" || true
-  awk '
+  awk -v allowed="${1:-none}" '
     { all[$1]++; if ($3 > slowest) slowest = $3 }
-    $2 !~ /^20/ { failed++; print > "/dev/stderr" }
+    $2 !~ /^20/ { failed++ }
+    $2 !~ /^20/ && $2 !~ allowed { forbidden++; print > "/dev/stderr" }
     END {
       printf "%d writes, %d reads, %d failed, the slowest took %.1f s\n", all["PUT"], all["GET"], failed, slowest
-      exit failed > 0 || all["PUT"] < 100
+      exit forbidden > 0
     }' "$work"/{writer,reader}-? || fail "requests failed"
 }
 
@@ -181,31 +186,6 @@ test_failover() {
   [[ $(ask "$api/v1/kv/key-200") == value ]] || fail "a key is gone"
   on "$killed" service diststored start
   until_ok 60 "two masters again" two_masters
-}
-
-# full_syncs: counts the full syncs in the logs.
-full_syncs() { cat "$work"/[abc]/var/log/diststore/diststored.log | grep -c 'Syncing from .*: Full' || true; }
-
-test_upgrade() {
-  step "a package of a higher version, under load"
-  local synced masters name began before
-  synced=$(full_syncs)
-  ((synced > 0)) || fail "the logs do not say that the first learner synced"
-  start_load "$api"
-  masters="$(of_view primary) $(of_view secondary)"
-  for name in a b c web; do
-    began=$SECONDS before=$(pid_on "$name")
-    install_on "$name" "$work/next.deb"
-    [[ $(pid_on "$name") != "$before" && ! -e /proc/$before ]] || fail "$name was not restarted"
-    [[ $(on "$name" dpkg-query -W -f '${Version} ${Status}' diststore) == *"+next install ok installed" ]] || fail "$name is not upgraded"
-    two_masters || fail "the upgrade of $name ended before there were two masters again"
-    echo "$name is upgraded in $((SECONDS - began)) s"
-  done
-  end_load
-  [[ " $masters " == *" $(of_view primary) "* && " $masters " == *" $(of_view secondary) "* ]] || fail "the masters were $masters: $(view)"
-  (($(full_syncs) == synced)) || fail "$(($(full_syncs) - synced)) full syncs during the upgrades"
-  echo "no node needed a full sync"
-  on a diststore check --nodes a,b,c,web --gateways 1 --wait 2m
 }
 
 # Each join is the repeat of the one that was killed before it, and must get one step further.

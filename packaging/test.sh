@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs the archive and installs the package in clean Debian roots. Tests a single node, its upgrade and its removal. Then
-# it tests a machine that boots systemd, the clusters of test-clusters.sh, and settings that are written by hand. At the
-# exit it removes everything that it created.
+# it tests a machine that boots systemd, the clusters of test-clusters.sh, the rolling upgrade of test-upgrade.sh, and
+# settings that are written by hand. At the exit it removes everything that it created.
 #
 #   packaging/test.sh [--small] [PACKAGE]      builds the package unless one is named; --small tests the single node only
 #
 # The archive and the bill of materials must be beside the package. Needs root, a Debian with a package mirror, and the
-# .NET SDK. PACKAGE_ROOT=FOLDER keeps the clean Debian for the next run.
+# .NET SDK. PACKAGE_ROOT=FOLDER keeps the clean Debian for the next run. The rolling upgrade begins with the commit that
+# froze the formats, and builds it from the history. OLD_PACKAGE=FILE names a package to begin with instead.
 # shellcheck disable=SC2016 # dpkg-query and the inner shells expand their own variables
 set -euo pipefail
 folder=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -23,12 +24,17 @@ left_out=
 . "$folder/test-setup.sh"
 # shellcheck source=packaging/test-clusters.sh
 . "$folder/test-clusters.sh"
+# shellcheck source=packaging/test-upgrade.sh
+. "$folder/test-upgrade.sh"
 
 need debootstrap:debootstrap ip:iproute2 curl:curl socat:socat lintian:lintian systemd-nspawn:systemd-container jq:jq \
-  redis-server:redis-server strace:strace iptables:iptables
+  redis-server:redis-server strace:strace iptables:iptables git:git
+export DPKG_DEB_COMPRESSOR_TYPE=${DPKG_DEB_COMPRESSOR_TYPE:-gzip}
+old_package=${OLD_PACKAGE:-}
+if [[ -z $small && -z $old_package ]]; then build_old_package; fi
 if [[ -z $package ]]; then
   step "building the package"
-  package=$(DPKG_DEB_COMPRESSOR_TYPE=${DPKG_DEB_COMPRESSOR_TYPE:-gzip} "$folder/build.sh" 2>"$work/build.log")
+  package=$("$folder/build.sh" 2>"$work/build.log")
 fi
 step "lintian"
 lintian --allow-root --fail-on error,warning "$package"
@@ -272,6 +278,8 @@ test_growth
 test_web_servers
 test_tokens
 test_failover
+hides_secrets a b c web gateway
+power_off a b c web gateway
 test_upgrade
 hides_secrets a b c web gateway
 power_off a b c web gateway

@@ -25,6 +25,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          fetch-depth: 0 # the part "package" builds an earlier commit
       - uses: ./.github/actions/setup
       # Otherwise the script would use the runner's Docker engine, whose loopback this container cannot reach.
       - run: umount /var/run/docker.sock

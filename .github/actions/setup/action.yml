@@ -9,6 +9,8 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
-    # In a container, root runs the scripts, and the runner's user owns the clone.
-    - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    # In a container, root runs the scripts, and the runner's user owns the clone. To clone it again, Git checks .git.
+    - run: |
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        git config --global --add safe.directory "$GITHUB_WORKSPACE/.git"
       shell: bash
