@@ -86,7 +86,9 @@ internal static class LocalNetwork
     {
         try
         {
-            using var socket = new Socket(AddressFamily.InterNetwork, type, ProtocolType.Unspecified);
+            // Only with ProtocolType.Tcp does .NET ignore the closed connections of a program that has just exited.
+            ProtocolType protocol = type == SocketType.Stream ? ProtocolType.Tcp : ProtocolType.Udp;
+            using var socket = new Socket(AddressFamily.InterNetwork, type, protocol);
             socket.Bind(new IPEndPoint(IPAddress.Parse(address), port));
             return null;
         }

@@ -110,6 +110,23 @@ public sealed class SetupCommandTests : IDisposable
     }
 
     [SkippableFact]
+    public async Task The_port_of_a_program_that_has_just_exited_is_free()
+    {
+        Needs.Linux("all of 127.0.0.0/8");
+        using (var redis = new TcpListener(IPAddress.Parse(A), 6379))
+        using (var client = new TcpClient())
+        {
+            redis.Start();
+            await client.ConnectAsync(A, 6379);
+
+            // The end that closes first keeps its port for a minute, in the state TIME_WAIT.
+            (await redis.AcceptSocketAsync()).Dispose();
+        }
+
+        await SucceedAsync("a", "", "init", A);
+    }
+
+    [SkippableFact]
     public async Task A_machine_refuses_another_key_another_role_and_other_options()
     {
         await InitAsync();
