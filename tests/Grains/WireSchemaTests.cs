@@ -31,4 +31,29 @@ public sealed class WireSchemaTests
                 + string.Join('\n', changes)
         );
     }
+
+    /// <summary>Recording <c>WireSchema.txt</c> again does not change the frozen schema.</summary>
+    [Fact]
+    public void The_frozen_schema_has_only_grown()
+    {
+        IReadOnlyList<string> current = WireSchema.Current();
+        string file = FrozenFiles.PathOf("wire-schema.txt");
+        if (FrozenFiles.IsRecording)
+        {
+            // These two numbers may rise, with a migration. The frozen store and backup test that.
+            File.WriteAllLines(
+                file,
+                current.Where(static line => line.Split(':')[0] is not ("format of stores" or "format of backups"))
+            );
+        }
+
+        string[] frozen = File.ReadAllLines(file);
+        Assert.True(frozen.Length > 300, $"only {frozen.Length} lines are frozen");
+        string[] lost = [.. frozen.Except(current)];
+        Assert.True(
+            lost.Length == 0,
+            "Nodes of an earlier release need these lines. Restore them, and add new ones instead.\n"
+                + string.Join('\n', lost)
+        );
+    }
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Diststore.Core.Model.Entries;
@@ -76,11 +77,76 @@ public sealed class VoterFormatTests
 
     /// <summary>If you rename a property of the view, give it a <c>JsonPropertyName</c> with its former name.</summary>
     [Fact]
-    public async Task A_stored_view_is_read_whole()
+    public Task A_stored_view_is_read_whole() => AssertExampleViewAsync(File.ReadAllBytes(Example("view.json")));
+
+    [Fact]
+    public async Task The_frozen_folder_is_read_whole_and_written_on()
+    {
+        if (FrozenFiles.IsRecording)
+        {
+            await RecordFolderAsync(FrozenFiles.PathOf("voter"));
+        }
+
+        using TempDirectory copy = FrozenFiles.Copy("voter");
+        using (VoterFolder folder = VoterFolder.Open(copy.Path))
+        {
+            VoterState state = folder.Saved!;
+            Assert.False(folder.WasDamaged);
+            Assert.Equal((9, 5, 4), (state.WriteCount, state.Promised.Number, state.Accepted.Number));
+            AssertNothingIsLost(File.ReadLines(FrozenFiles.PathOf("voter/voter.0")).ElementAt(1), typeof(VoterState));
+            AssertNothingIsLost(Encoding.UTF8.GetString(state.Value!.Membership.Content), typeof(MembershipDocument));
+            await AssertExampleViewAsync(state.Value.View.Content);
+            await folder.SaveAsync(state with { WriteCount = 10 });
+        }
+
+        using VoterFolder reopened = VoterFolder.Open(copy.Path);
+        Assert.Equal((10, false), (reopened.Saved!.WriteCount, reopened.WasDamaged));
+    }
+
+    /// <summary>Otherwise that voter would seem to know no voters, and no write count.</summary>
+    [Fact]
+    public void A_description_from_a_voter_without_a_format_number_is_no_answer() =>
+        Assert.Throws<JsonException>(static () =>
+            JsonSerializer.Deserialize("""{"listed":["a:12111"],"writeCount":9}""", VoterJson.Default.VoterInfo)
+        );
+
+    // Writes both files, with the examples as their documents.
+    private static async Task RecordFolderAsync(string path)
+    {
+        Directory.CreateDirectory(path);
+        File.Copy(Example("format-1.txt"), Path.Combine(path, "voter.0"));
+        using VoterFolder folder = VoterFolder.Open(path);
+        MetadataValue value = folder.Saved!.Value!;
+        value = value with
+        {
+            Membership = value.Membership with { Content = File.ReadAllBytes(Example("MembershipDocument.jsonl")) },
+            View = value.View with { Content = File.ReadAllBytes(Example("view.json")) },
+        };
+        await folder.SaveAsync(folder.Saved with { WriteCount = 8, Value = value });
+        await folder.SaveAsync(folder.Saved with { WriteCount = 9 });
+    }
+
+    // Reads JSON and writes it again. A later release may add properties.
+    private static void AssertNothingIsLost(string stored, Type type)
+    {
+        object? read = JsonSerializer.Deserialize(stored, type, VoterJson.Default);
+        JsonNode? written = JsonSerializer.SerializeToNode(read, type, VoterJson.Default);
+        Assert.Empty(ValuesOf(JsonNode.Parse(stored)).Except(ValuesOf(written)));
+
+        static IEnumerable<string> ValuesOf(JsonNode? node) =>
+            node switch
+            {
+                JsonObject properties => properties.SelectMany(static property => ValuesOf(property.Value)),
+                JsonArray items => items.SelectMany(ValuesOf),
+                null => [],
+                _ => [$"{node.GetPath()} = {node}"],
+            };
+    }
+
+    private static async Task AssertExampleViewAsync(byte[] content)
     {
         MetadataClient metadata = new StandaloneVoter(NullLoggerFactory.Instance).Metadata;
         Guid tag = (await metadata.GetAsync()).View.Tag;
-        byte[] content = File.ReadAllBytes(Example("view.json"));
         await metadata.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.View, tag, content));
 
         StoredView stored = await new MetadataViewStorage(metadata, TimeProvider.System).ReadAsync();
@@ -102,13 +168,6 @@ public sealed class VoterFormatTests
 
         static Guid Id(int number) => new($"{number:D32}");
     }
-
-    /// <summary>Otherwise that voter would seem to know no voters, and no write count.</summary>
-    [Fact]
-    public void A_description_from_a_voter_without_a_format_number_is_no_answer() =>
-        Assert.Throws<JsonException>(static () =>
-            JsonSerializer.Deserialize("""{"listed":["a:12111"],"writeCount":9}""", VoterJson.Default.VoterInfo)
-        );
 
     private static string Example(string name) => Path.Combine(AppContext.BaseDirectory, "VoterFiles", name);
 }

@@ -6,6 +6,7 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
+using Diststore.Core.Registry;
 using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Redis.Commands.Collections;
@@ -38,6 +39,9 @@ internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore
     public MemoryStore Stored => stored;
 
     public TestLog Log => log;
+
+    /// <summary>The registry. It ticks only if a test calls it.</summary>
+    public required MasterRegistry Registry { get; init; }
 
     public IServiceProvider Services => app.Services;
 
@@ -103,7 +107,7 @@ internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore
 
         WebApplication app = builder.Build();
         await app.StartAsync();
-        return new RedisTestServer(app, node, memory, log);
+        return new RedisTestServer(app, node, memory, log) { Registry = (MasterRegistry)transport.Registry };
     }
 
     /// <summary>Returns the services of another process that uses this node through a store.</summary>
