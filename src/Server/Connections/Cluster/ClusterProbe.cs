@@ -76,15 +76,15 @@ public sealed class ClusterProbe(string clusterId, Release release, ClusterPort 
             await builder.Build()(connection);
             return Answers;
         }
-        catch (ConnectionAbortedException)
+        catch (ConnectionAbortedException) when (!OpeningConnection.Of(connection).HasTimedOut)
         {
-            // A node with another key closes the connection at once. A frozen node lets the handshake time out.
-            return OpeningConnection.Of(connection) switch
-            {
-                { HasOtherProtocol: true } => OtherProtocol,
-                { HasTimedOut: true } => Silent,
-                _ => OtherKey,
-            };
+            // A node with another key closes the connection at once.
+            return OpeningConnection.Of(connection).HasOtherProtocol ? OtherProtocol : OtherKey;
+        }
+        catch (Exception)
+        {
+            // A timeout aborts the connection, which the TLS layer can report with any type of exception.
+            return Silent;
         }
     }
 }
