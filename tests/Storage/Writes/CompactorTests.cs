@@ -127,8 +127,8 @@ public sealed class CompactorTests : IDisposable
         await store.WriteAsync(("kept", "1"));
     }
 
-    private static Task DeleteAsync(RocksStore store, int valueBytes) =>
-        store.WriteAsync([
+    private static async Task DeleteAsync(RocksStore store, int valueBytes) =>
+        await store.WriteAsync([
             .. Enumerable.Range(0, DataBytes / valueBytes).Select(static i => ($"k{i:000000}", (string?)null)),
         ]);
 
