@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
@@ -63,12 +64,17 @@ public sealed class CompactorTests : IDisposable
     }
 
     [Fact]
-    public async Task Writes_pass_a_compaction_and_stopping_cancels_it_until_the_next_start()
+    public async Task Writes_pass_a_compaction_and_stopping_cancels_it()
     {
         using var mayCompact = new ManualResetEventSlim();
         _log.OnStarted = () => mayCompact.Wait(Eventually.Timeout);
         await using (RocksStore store = RocksStore.Open(Options))
         {
+            // RocksDB's own compactions may free the deleted values too, so the free space proves nothing. But only a
+            // whole compaction rewrites the single file of the local-only entries.
+            await store.PutLocalOnlyAsync(new Entry("local", [1], null, LogPosition.Zero));
+            store.Flush();
+            string[] firstFiles = Directory.GetFiles(Options.Path, "*.sst");
             await FillAsync(store, LongValueBytes);
             await DeleteAsync(store, LongValueBytes);
             await UntilLoggedAsync(StartedEvent);
@@ -82,11 +88,10 @@ public sealed class CompactorTests : IDisposable
             Assert.Null(store.Failure);
             Assert.DoesNotContain(CompactedEvent, _log.Events);
             Assert.Equal(LogLevel.Information, _log.HighestLevel);
-            Assert.InRange(FolderBytes(Options), DataBytes / 2, long.MaxValue);
+            Assert.Contains(firstFiles, File.Exists);
         }
 
         await using RocksStore reopened = RocksStore.Open(Options);
-        await UntilSpaceIsFreeAsync(Options);
         Assert.Equal("2", (await reopened.ReadAsync("kept")).Text());
     }
 
