@@ -66,7 +66,8 @@ internal sealed class TokenCommand : CliCommand
                 ListedToken revoked = FindRevocable(folder, list, name);
                 await folder.WriteSecretAsync(folder.TokensPath, list.Remove(revoked).Text);
                 await ReportSpreadingAsync(
-                    $"The token {revoked} is revoked on this machine only. Replace stored join files, because they still have it.",
+                    $"The token {revoked} is revoked on this machine only. "
+                        + "Replace stored join files, because they still have it.",
                     folder,
                     settings
                 );

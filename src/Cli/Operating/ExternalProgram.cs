@@ -12,7 +12,7 @@ internal sealed class ExternalProgram(Terminal terminal, string name)
 {
     private const int MaxOutputCharacters = 64 * 1024; // for standard output and for standard error, each
 
-    /// <summary>Further variables of the program's environment. Unlike arguments, they are hidden from other users.</summary>
+    /// <summary>Further environment variables. Unlike arguments, they are hidden from other users.</summary>
     public Dictionary<string, string> Variables { get; } = [];
 
     /// <summary>Runs the program and returns its standard output.</summary>

@@ -5,7 +5,7 @@ using Diststore.Cli.Invocation;
 
 namespace Diststore.Cli.Setup;
 
-/// <summary>The options of <c>init</c> and <c>join</c> that describe this machine, and the settings they lead to.</summary>
+/// <summary>The options of <c>init</c> and <c>join</c> that describe this machine, and their settings.</summary>
 internal sealed class MachineOptions
 {
     private readonly Option<string?> _address = new("--address")
@@ -93,7 +93,7 @@ internal sealed class MachineOptions
         return new ServerSettings(folder.SettingsPath(isGateway), isGateway, new SettingsText($"{json}\n"));
     }
 
-    /// <summary>Throws if an option contradicts the settings that exist. Otherwise it would silently do nothing.</summary>
+    /// <summary>Throws if an option contradicts the existing settings. Otherwise it would do nothing.</summary>
     public void RequireUnchanged(ParseResult parsed, ServerSettings settings)
     {
         (Option Option, string Setting)[] settingOfOption =

@@ -24,7 +24,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             + "but keep it if this node has had any writes, because it may be their only copy";
     }
 
-    /// <summary>Sets up a machine that has no settings. Overwrites the secrets of an attempt that did not end.</summary>
+    /// <summary>Sets up a machine that has no settings. Overwrites the secrets of a failed attempt.</summary>
     public async Task CreateAsync(ServerSettings settings, JoinFile file, CancellationToken cancellationToken)
     {
         if (folder.HasData)
@@ -57,7 +57,8 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         if (replies.Any(reply => reply.Name == name))
         {
             throw new UsageException(
-                $"the cluster has a node named {name} already, so this machine was not set up. Choose a name with --name"
+                $"the cluster has a node named {name} already, so this machine was not set up. "
+                    + "Choose a name with --name"
             );
         }
 

@@ -14,7 +14,7 @@ internal sealed class PackagedService(Terminal terminal, string name)
     public string LogCommand => _hasSystemd ? $"journalctl -u {name} -n 20" : $"tail /var/log/diststore/{name}.log";
 
     /// <summary>
-    /// Starts the service now and at each boot. Does not wait until it is ready, because it may wait for other machines.
+    /// Starts the service now and at each boot. Does not wait for it, because it may wait for other machines.
     /// </summary>
     public async Task EnableAndStartAsync(CancellationToken cancellationToken)
     {

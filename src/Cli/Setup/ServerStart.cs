@@ -174,7 +174,8 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
             text += settings.IsGateway
                 ? $"Check that it may reach the TCP port {ServerSettings.GatewayPort} of all nodes. "
                 : "Check that the firewalls let all nodes reach each other, in both directions, on the TCP ports "
-                    + $"{ServerSettings.SiloPort} and {ServerSettings.VoterPort} and the UDP port {ServerSettings.SiloPort}. ";
+                    + $"{ServerSettings.SiloPort} and {ServerSettings.VoterPort} "
+                    + $"and the UDP port {ServerSettings.SiloPort}. ";
         }
 
         string log = folder.IsPackaged ? $"'{_service.LogCommand}'" : "its output";

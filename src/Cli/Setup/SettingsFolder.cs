@@ -73,7 +73,7 @@ internal sealed class SettingsFolder(string? path)
         }
     }
 
-    /// <summary>Returns the settings of a node whose secrets are in this folder, and that has the admin token.</summary>
+    /// <summary>Returns the settings of a node whose secrets and admin token are in this folder.</summary>
     /// <exception cref="UsageException">This machine has no such node.</exception>
     public ServerSettings ReadSettingsOfNode()
     {

@@ -48,8 +48,8 @@ internal static class Errors
 
     /// <summary>Returns the error for a command that the client's process knows, but the primary does not.</summary>
     public static string UnknownAtPrimary(byte[] name) =>
-        $"ERR unknown command '{ToShortText(name)}': the version of the primary lacks this command or this form of it; "
-        + "run the same version on all nodes and gateways";
+        $"ERR unknown command '{ToShortText(name)}': the version of the primary lacks this command "
+        + "or this form of it; run the same version on all nodes and gateways";
 
     public static string UnknownSubcommand(byte[][] arguments)
     {

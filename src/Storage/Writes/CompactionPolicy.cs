@@ -47,7 +47,7 @@ internal sealed class CompactionPolicy
     /// <param name="state">The store's state.</param>
     /// <param name="tombstoneIndexBytes">The size of the tombstone index. The tombstones take up to twice that.</param>
     /// <param name="bufferBytes">The size of the write buffers, which are flushed first.</param>
-    /// <param name="isSnapshotOpen">True if a snapshot may keep values that were deleted since the compaction is due.</param>
+    /// <param name="isSnapshotOpen">True if a snapshot may keep values that were deleted after it.</param>
     public long RequiredFreeBytes(StoreState state, long tombstoneIndexBytes, long bufferBytes, bool isSnapshotOpen)
     {
         lock (_lock)

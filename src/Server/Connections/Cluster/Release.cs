@@ -14,7 +14,7 @@ public sealed record Release(ushort Protocol, string Version)
     /// </summary>
     public const ushort CurrentProtocol = 1;
 
-    /// <summary>The length in a handshake: the number, big-endian, and the version in ASCII, filled with zeros.</summary>
+    /// <summary>The length in a handshake: the number, big-endian, and the version, filled with zeros.</summary>
     internal const int Bytes = sizeof(ushort) + MaxVersionLength;
 
     private const int MaxVersionLength = 64;
