@@ -154,6 +154,18 @@ ready() {
   alive "$name" # otherwise another process has responded on this port
 }
 
+# within SECONDS COMMAND...: repeats a command until it succeeds.
+within() {
+  local deadline=$((SECONDS + $1))
+  until "${@:2}"; do
+    ((SECONDS < deadline)) || { say "'${*:2}' still fails after $1 s"; exit 1; }
+    sleep 0.3
+  done
+}
+
+until_logged() { within 60 has_logged "$@"; } # NAME TEXT
+has_logged() { alive "$1" && grep -qs "$2" "$work/$1.log"; }
+
 # stop NAME: kills a process and waits for its end.
 stop() {
   local pid=${pid_of[$1]} other
@@ -212,6 +224,46 @@ start_etcd() {
   for number in 1 2 3; do ready "etcd-$number" "${members[number - 1]}/health"; done
 }
 
+# configure_haproxy NAME ADDRESS PASSWORD SERVER...: writes $work/NAME.conf. The password can be empty. HAProxy sends all
+# connections to the Valkey that says that it is the primary, and closes them when it no longer is.
+configure_haproxy() {
+  local server login=${3:+AUTH $3\\r\\n}
+  cat >"$work/$1.conf" <<END
+listen valkey
+  bind $2
+  timeout connect 500ms
+  timeout client 1h
+  timeout server 1h
+  option tcp-check
+  tcp-check send "${login}INFO replication\r\n"
+  tcp-check expect string role:master
+  default-server check inter 500ms fall 2 rise 2 on-marked-down shutdown-sessions
+$(for server in "${@:4}"; do echo "  server ${server%:*} $server"; done)
+END
+}
+
+# --- Machines are network namespaces. A namespace has no name, so it ends with its processes.
+network=192.0.2
+need_root() { ((EUID == 0)) || { say "network namespaces need root"; exit 1; }; }
+on() { nsenter --net --target "${pid_of[machine-$1]}" "${@:2}"; } # MACHINE COMMAND...
+start_on() { start "$2-$1" nsenter --net --target "${pid_of[machine-$1]}" "${@:3}"; } # MACHINE NAME COMMAND...
+has_namespace() { alive "$1" && [[ ! /proc/${pid_of[$1]}/ns/net -ef /proc/$$/ns/net ]]; }
+
+create_machine() {
+  start "machine-$1" unshare --net sleep infinity
+  within 10 has_namespace "machine-$1"
+}
+
+# connect_machine MACHINE NUMBER...: gives the machine's eth0 these addresses of the network.
+connect_machine() {
+  local number
+  for number in "${@:2}"; do on "$1" ip address add "$network.$number/24" dev eth0; done
+  on "$1" ip link set eth0 up
+  on "$1" ip link set lo up
+  on "$1" ip route add 224.0.0.0/4 dev eth0
+}
+
+# --- Loads and their figures.
 # write_put_script: writes $work/put.lua, with which wrk puts new keys with 100-byte values. Its argument is the prefix
 # of the paths.
 write_put_script() {
@@ -311,3 +363,22 @@ end_writing() {
 # median FILE: prints the median of the numbers. met VALUE RELATION TARGET: prints "met" or "missed".
 median() { sort -g "$1" | awk '{ v[NR] = $1 } END { printf "%.10g\n", (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2 }'; }
 met() { awk -v value="$1" -v relation="$2" -v target="$3" 'BEGIN { print ((relation == ">=" ? value >= target : relation == "<=" ? value <= target : value < target) ? "met" : "missed") }'; }
+
+# add_round NAME FILE: adds the three figures in the file to NAME.rates, NAME.p50.rates and NAME.p99.rates.
+add_round() {
+  local rate p50 p99
+  read -r rate p50 p99 <"$2"
+  echo "$rate" >>"$work/$1.rates"
+  echo "$p50" >>"$work/$1.p50.rates"
+  echo "$p99" >>"$work/$1.p99.rates"
+}
+
+# rounded NUMBER: prints two significant digits, such as 12,000 or 0.050. rounded_median NAME: the same for NAME.rates.
+rounded() {
+  awk -v number="$1" 'BEGIN {
+    text = sprintf("%.1e", number)
+    exponent = substr(text, 5) + 0
+    printf "%." (exponent < 1 ? 1 - exponent : 0) "f\n", text
+  }' | sed -E ':next; s/^([0-9]+)([0-9]{3})/\1,\2/; t next'
+}
+rounded_median() { rounded "$(median "$work/$1.rates")"; }

@@ -20,8 +20,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 faults=${1:-12} seed=${2:-1}
 fault_seconds=6 calm_seconds=2 warm_up_seconds=5 max_recovery_seconds=120
-network=192.0.2
-((EUID == 0)) || { say "network namespaces need root"; exit 1; }
+need_root
 need curl dotnet haproxy ip:iproute2 iptables
 need_peers
 need_node_packages faults.js
@@ -34,34 +33,14 @@ mkdir -p "$histories"
 PASSWORD=$(head -c 16 /dev/urandom | basenc --base16)
 export PASSWORD
 
-# --- Machines. A namespace has no name, so it ends with its processes.
-on() { nsenter --net --target "${pid_of[machine-$1]}" "${@:2}"; }
-start_on() { start "$2-$1" nsenter --net --target "${pid_of[machine-$1]}" "${@:3}"; } # MACHINE NAME COMMAND...
-
-# within SECONDS COMMAND...: repeats a command until it succeeds.
-within() {
-  local deadline=$((SECONDS + $1))
-  until "${@:2}"; do
-    ((SECONDS < deadline)) || { say "'${*:2}' still fails after $1 s"; exit 1; }
-    sleep 0.3
-  done
-}
-
-has_namespace() { alive "$1" && [[ ! /proc/${pid_of[$1]}/ns/net -ef /proc/$$/ns/net ]]; }
-
+# --- Machines.
 create_machines() {
   local machine
-  for machine in hub 1 2 3 4; do
-    start "machine-$machine" unshare --net sleep infinity
-    within 10 has_namespace "machine-$machine"
-  done
+  for machine in hub 1 2 3 4; do create_machine "$machine"; done
   on hub ip link add hub up type bridge mcast_snooping 0
   for machine in 1 2 3 4; do
     on hub ip link add "to-$machine" up master hub type veth peer name eth0 netns "${pid_of[machine-$machine]}"
-    on "$machine" ip address add "$network.$machine/24" dev eth0
-    on "$machine" ip link set eth0 up
-    on "$machine" ip link set lo up
-    on "$machine" ip route add 224.0.0.0/4 dev eth0
+    connect_machine "$machine" "$machine"
   done
 }
 
@@ -105,22 +84,6 @@ start_process() {
   esac
 }
 
-# HAProxy sends all connections to the server that says that it is the primary, and closes them when it no longer is.
-configure_haproxy() {
-  cat >"$work/haproxy.conf" <<END
-listen valkey
-  bind 127.0.0.1:6379
-  timeout connect 500ms
-  timeout client 1h
-  timeout server 1h
-  option tcp-check
-  tcp-check send "AUTH $PASSWORD\r\nINFO replication\r\n"
-  tcp-check expect string role:master
-  default-server check inter 500ms fall 2 rise 2 on-marked-down shutdown-sessions
-$(for machine in 1 2 3; do echo "  server valkey-$machine $network.$machine:6379"; done)
-END
-}
-
 takes_writes() { [[ $(on 4 timeout 2 "$peers/valkey-cli" --no-auth-warning -a "$PASSWORD" set ready 1 2>>"$work/ask.log") == OK ]]; }
 
 start_one_address() {
@@ -128,8 +91,8 @@ start_one_address() {
     start_on 4 address dotnet "$(program src/Gateway Diststore.Gateway)" "${common[@]}" --Diststore:Redis:Port=6379 \
       --Diststore:Cluster:Join="$network.1,$network.2,$network.3" --Diststore:Security:Tokens="$PASSWORD"
   else
-    configure_haproxy
-    start_on 4 address haproxy -db -f "$work/haproxy.conf"
+    configure_haproxy address 127.0.0.1:6379 "$PASSWORD" "$network".{1,2,3}:6379
+    start_on 4 address haproxy -db -f "$work/address.conf"
   fi
   within $max_recovery_seconds takes_writes
 }

@@ -9,7 +9,8 @@
 #   slow     the same on a simulated slow disk (slow-disk.c), with a fiftieth of the keys, because Kvrocks fills slowly;
 #            both parts together draw docs/images/speed.svg
 #   latency  a lone writer, and random arrivals, on both disks; for BENCH_COMPARE
-#   gateway  GET and SET at a gateway, against a cache node
+#   gateway  GET, SET and jobs of BullMQ through a gateway, on both disks, against Valkey behind HAProxy and a cache node;
+#            it warms up for 3 * ROUNDS * SECONDS, which should be more than a minute
 #   costs    thread switches and processor time for each write, on each node
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
 #   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
@@ -36,9 +37,6 @@ start_valkey() { # NAME ADDRESS OPTION...
   mkdir "$work/$1"
   start "$1" "$peers/valkey-server" --bind "$2" --port "$free_port" --dir "$work/$1" --protected-mode no "${@:3}"
 }
-until_logged() { # NAME TEXT
-  until grep -qs "$2" "$work/$1.log"; do alive "$1" && sleep 0.1; done
-}
 start_valkeys() {
   local synced=(--save '' --appendonly yes --appendfsync always)
   need_peers
@@ -49,6 +47,10 @@ start_valkeys() {
 stop_valkeys() {
   stop valkey
   stop replica
+}
+start_default_valkey() {
+  start_valkey default 127.1.5.4
+  until_logged default 'Ready to accept'
 }
 newest=$((base + 6)) cache=$((base + 7))
 declare -A address
@@ -68,8 +70,11 @@ replace_nodes() { # OPTION...
   start_nodes "$@"
 }
 selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
-if selected gateway; then publish src/Gateway; fi
-if selected jobs || selected backlog || selected wakeups || selected blocked; then
+if selected gateway; then
+  need haproxy
+  publish src/Gateway
+fi
+if selected gateway || selected jobs || selected backlog || selected wakeups || selected blocked; then
   need_node_packages workers.js
 fi
 start_nodes
@@ -78,7 +83,7 @@ start_nodes
 rate() {
   local waitaof=0
   # The replica reports its fsync only once a second unless further writes arrive, so a lone writer sends no WAITAOF.
-  if [[ $1 == valkey && $2 != get && $3 != 1 ]]; then waitaof=1; fi
+  if [[ $1 == valkey* && $2 != get && $3 != 1 ]]; then waitaof=1; fi
   dotnet "$(program bench/Load Diststore.Load)" redis --server "${address[$1]}" --command "$2" --connections "$3" \
     --pipeline "$4" --keys "${5:-$keys}" --seconds "$seconds" --waitaof $waitaof "${@:6}"
 }
@@ -119,8 +124,7 @@ slow_cases=(
 
 start_peers() {
   start_valkeys
-  start_valkey default 127.1.5.4
-  until_logged default 'Ready to accept'
+  start_default_valkey
   rm -rf "$work/kvrocks"
   start kvrocks "$peers/kvrocks" --bind 127.1.5.3 --port "$free_port" --dir "$work/kvrocks" --rocksdb.write_options.sync yes
   until (: <>"/dev/tcp/${address[kvrocks]/://}") 2>/dev/null; do alive kvrocks && sleep 0.1; done
@@ -129,17 +133,14 @@ start_peers() {
 # record SERVER WRITERS COMMAND CONNECTIONS PIPELINE [KEYS [OPTION...]]: adds a round's commands per second to SERVER.rates,
 # and its median and 99th percentile in ms to SERVER.p50.rates and SERVER.p99.rates.
 record() {
-  local writers='' figures
+  local writers=''
   if (($2 > 0)); then
     rate "$1" set "$2" 1 >/dev/null &
     writers=$!
   fi
   rate "$1" "$3" "$4" "$5" "${6:-$keys}" --percentiles 1 "${@:7}" >"$work/figures"
   [[ -z $writers ]] || wait "$writers"
-  read -r -a figures <"$work/figures"
-  echo "${figures[0]}" >>"$work/$1.rates"
-  echo "${figures[1]}" >>"$work/$1.p50.rates"
-  echo "${figures[2]}" >>"$work/$1.p99.rates"
+  add_round "$1" "$work/figures"
 }
 
 # compare_peers DISK CASE...: prints a table, adds its ratios to the chart, and stops the peers.
@@ -188,33 +189,94 @@ measure_latency() { # DISK ARRIVALS-PER-SECOND
   done
 }
 
-# --- A gateway and a cache node are both one hop away from the primary. The cases are "TEXT|TARGET|COMMAND CONNECTIONS".
+# --- One address for all servers: a gateway, or HAProxy before Valkey. A cache node is also one hop away from the primary.
+# The cases are "DISK|TEXT|FURTHER SERVERS|TARGET|LOAD". The target is the gateway's ratio to the cache node.
 gateway_cases=(
-  'a lone `GET`|0.9|get 1'
-  '`GET`, 50 connections|0.75|get 50'
-  'a lone `SET`|0.9|set 1'
-  '`SET`, 50 connections|0.9|set 50')
+  'fast|`GET`, one connection|other|0.9|get 1 1'
+  'fast|`GET`, 50 connections|other|0.75|get 50 1'
+  'fast|`SET`, one connection; Valkey without `WAITAOF`|other|0.9|set 1 1'
+  'fast|`SET`, 50 connections|other default-proxy|0.9|set 50 1'
+  'fast|jobs of BullMQ; Valkey without `WAITAOF`|||jobs'
+  'slow|`SET`, 50 connections|||set 50 1'
+  'slow|`SET`, 50 connections, pipelines of 16|||set 50 16'
+  'slow|jobs of BullMQ; Valkey without `WAITAOF`|||jobs')
 
-compare_gateway() {
+start_proxy() { # SERVER HOST
+  address[$1-proxy]=$2:$free_port
+  configure_haproxy "$1-proxy" "$2:$free_port" '' "${address[$1]}"
+  start "$1-proxy" haproxy -db -f "$work/$1-proxy.conf"
+  within 10 "$peers/valkey-cli" -h "$2" -p "$free_port" ping >/dev/null 2>&1
+}
+
+# The disk becomes slow while the servers run, because new nodes would have to warm up again.
+start_behind_one_address() {
+  SLOW_SYNCS=$work/slow-syncs on_slow_disk replace_nodes
+  SLOW_SYNCS=$work/slow-syncs on_slow_disk start_valkeys
+  start_default_valkey
+  start_proxy valkey 127.1.5.5
+  start_proxy default 127.1.5.6
   start_gateway --Diststore:Redis:Port="$free_port"
   address[gateway]=127.0.0.1:$free_port
-  rate primary fill 50 64 1000 >/dev/null
-  echo
-  echo "| a second | gateway | cache node | ratio | target |"
-  echo "| --- | --- | --- | --- | --- |"
-  for case in "${gateway_cases[@]}"; do
-    IFS='|' read -r text target load <<<"$case"
-    read -r -a load <<<"$load"
-    for ((round = -1; round <= rounds; round++)); do
-      if ((round == 1)); then rm "$work"/*.rates; fi # the first two rounds warm up
-      for server in gateway other; do rate $server "${load[@]}" 1 1000 >>"$work/$server.rates"; done
+  address[both]=${address[gateway]},${address[other]}
+}
+
+# Sends all kinds of load at once. Few connections leave processor time for the compiler.
+warm_up_gateway() {
+  local seconds=$((3 * rounds * seconds)) reads writes
+  say "warming up for $seconds s"
+  rate gateway fill 50 16 1000 >/dev/null
+  rate both get 4 1 1000 >/dev/null &
+  reads=$!
+  rate both set 10 1 >/dev/null &
+  writes=$!
+  workers jobs "${address[gateway]}" $seconds >/dev/null
+  wait $reads
+  wait $writes
+}
+
+# gateway_row DISK TEXT FURTHER-SERVERS TARGET LOAD: measures a case, and prints its row.
+gateway_row() {
+  local server load row
+  read -r -a load <<<"$5"
+  if [[ $1 == slow ]]; then truncate -s 2 "$work/slow-syncs"; fi # the size is the delay in ms
+  rm -f "$work"/*.rates
+  for ((round = 1; round <= rounds; round++)); do
+    for server in gateway valkey-proxy $3; do
+      if [[ $5 == jobs ]]; then workers jobs "${address[$server]}" "$seconds"; else rate "$server" "${load[@]}"; fi >>"$work/$server.rates"
     done
+  done
+  rm -f "$work/slow-syncs"
+  row="| $1 | $2 | $(rounded_median gateway) | $(rounded_median valkey-proxy) | $(rounded "$(ratio_of gateway valkey-proxy)") |"
+  if [[ $3 == *default* ]]; then row+=" $(rounded_median default-proxy)"; fi
+  if [[ $3 == *other* ]]; then
     ratio=$(ratio_of gateway other)
-    echo "| $text | $(median "$work/gateway.rates") | $(median "$work/other.rates") | $ratio | $target, $(met "$ratio" '>=' "$target") |"
+    echo "$row | $(rounded_median other) | $(rounded "$ratio") | $4, $(met "$ratio" '>=' "$4") |"
+  else
+    echo "$row | | | |"
+  fi
+  echo "- $1 disk, $2: $(paste -s -d ' ' "$work/gateway.rates")" >>"$work/gateway-rounds"
+}
+
+# Leaves a new cluster that has slow-disk.c loaded.
+compare_gateway() {
+  local speed further
+  start_behind_one_address
+  warm_up_gateway
+  for server in gateway valkey-proxy default-proxy; do rate $server fill 50 16 >/dev/null; done
+  echo
+  echo "| disk | a second | gateway | Valkey behind HAProxy | ratio | the same, default | cache node | gateway to cache node | target |"
+  echo "| --- | --- | --- | --- | --- | --- | --- | --- | --- |"
+  for case in "${gateway_cases[@]}"; do
+    IFS='|' read -r speed text further target load <<<"$case"
+    gateway_row "$speed" "$text" "$further" "$target" "$load"
   done
   echo
   awk '/VmRSS/ { printf "The gateway then has %d MiB of memory.\n", $2 / 1024 }' "/proc/${pid_of[gateway]}/status"
-  stop gateway
+  echo "These are its rounds. If they keep rising, the warm-up was too short."
+  echo
+  cat "$work/gateway-rounds"
+  for server in gateway valkey-proxy default-proxy default; do stop $server; done
+  stop_valkeys
 }
 
 # --- What a write costs each node. Times are noisy, but the switches of threads repeat.
@@ -461,7 +523,6 @@ fi
 if selected peers && selected slow; then
   awk -v command="bench/redis.sh $rounds $seconds $keys" -f "$root/bench/chart.awk" "$work/chart" >"$root/docs/images/speed.svg"
 fi
-if selected gateway; then compare_gateway; fi
 if selected costs; then measure_costs; fi
 if selected queues; then compare_queues; fi
 if selected sizes || selected reads; then fill_collections; fi
@@ -471,4 +532,5 @@ if selected jobs; then compare_jobs; fi
 if selected backlog; then compare_backlogs; fi
 if selected steady && ((minutes > 1)); then run_steadily; fi
 if selected wakeups; then compare_wakeups; fi
+if selected gateway; then compare_gateway; fi
 if selected blocked; then measure_blocked; fi

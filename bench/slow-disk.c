@@ -32,7 +32,7 @@ static void wait_as_set_by(const char *control) {
   long began = now_ms();
   struct stat delay;
   while (stat(control, &delay) == 0 && now_ms() - began < delay.st_size) {
-    sleep_for(STEP_MS);
+    sleep_for(delay.st_size < STEP_MS ? delay.st_size : STEP_MS);
   }
 }
 

@@ -19,8 +19,8 @@ const string Usage = """
     Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
         reads random entries out of the first --of that fill stored, and compares
     Diststore.Load redis --server ADDRESS:PORT,... --command NAME [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1] [--undo NAME]
-            [--arrivals N] [--percentiles 1]
-        get and set use random keys; fill writes all of them, with an expiry; limit runs a rate limit's script on one key;
+            [--arrivals N] [--percentiles 1] [--skewed 1]
+        get and set use random keys, with --skewed by Zipf's law; fill writes all of them, with an expiry; limit runs a rate limit's script on one key;
         lpush, rpop, hset, zadd, zrank and zscore use collections of --keys elements, which fill-list, fill-hash and fill-sorted write;
         --waitaof ends each pipeline with WAITAOF; --undo alternates with another command, which is not measured;
         --arrivals sends N pipelines a second at random times, each on an idle connection; prints commands per second,

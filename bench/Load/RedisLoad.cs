@@ -34,6 +34,7 @@ internal sealed class RedisLoad
     private readonly List<Socket> _sockets;
     private readonly int _keys;
     private readonly bool _isFill;
+    private readonly bool _isSkewed;
     private readonly int _depth;
     private readonly byte[] _request;
     private readonly int[] _numberOffsets;
@@ -49,6 +50,7 @@ internal sealed class RedisLoad
         _sockets = sockets;
         _keys = arguments.Number("keys", 1_000_000);
         _isFill = command.StartsWith("fill", StringComparison.Ordinal);
+        _isSkewed = arguments.Number("skewed", 0) == 1;
         _depth = arguments.Number("pipeline", 1);
         _arrivalsPerSecond = arguments.Number("arrivals", 0);
 
@@ -162,7 +164,7 @@ internal sealed class RedisLoad
         _milliseconds.Sort();
         double median = _milliseconds[_milliseconds.Count / 2];
         double high = _milliseconds[(int)(_milliseconds.Count * 0.99)];
-        return string.Create(CultureInfo.InvariantCulture, $" {median:F2} {high:F2}");
+        return string.Create(CultureInfo.InvariantCulture, $" {median:F3} {high:F3}");
     }
 
     private double Measure(TimeSpan duration)
@@ -247,11 +249,13 @@ internal sealed class RedisLoad
             ? TimeSpan.Zero
             : TimeSpan.FromSeconds(-Math.Log(1 - Random.Shared.NextDouble()) / _arrivalsPerSecond);
 
+    private int RandomNumber() => _isSkewed ? SkewedReads.NextRank(_keys) - 1 : Random.Shared.Next(_keys);
+
     private void Send(Socket socket)
     {
         for (int i = 0; i < _numberOffsets.Length; i++)
         {
-            int number = _isFill ? (_nextKey + (i / _numbersPerElement)) % _keys : Random.Shared.Next(_keys);
+            int number = _isFill ? (_nextKey + (i / _numbersPerElement)) % _keys : RandomNumber();
             number.TryFormat(_request.AsSpan(_numberOffsets[i]), out _, "D9", CultureInfo.InvariantCulture);
         }
 

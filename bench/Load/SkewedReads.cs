@@ -41,7 +41,7 @@ internal static class SkewedReads
         async ValueTask RequestAsync(int index, CancellationToken cancellationToken)
         {
             int node = Random.Shared.Next(urls.Length);
-            Uri uri = UriOf(node, rank: (int)Math.Pow(keys + 1, Random.Shared.NextDouble()));
+            Uri uri = UriOf(node, NextRank(keys));
             if (index % readsPerWrite == 0)
             {
                 await PutAsync(http, uri);
@@ -56,6 +56,9 @@ internal static class SkewedReads
             reads[index] = new Read($"node-{node + 1}", isHit, source?.Single());
         }
     }
+
+    /// <summary>Returns a rank from 1 to <paramref name="keys"/>. Rank N has a weight of about 1 / N.</summary>
+    public static int NextRank(int keys) => (int)Math.Pow(keys + 1, Random.Shared.NextDouble());
 
     private static async ValueTask PutAsync(HttpClient http, Uri uri)
     {
