@@ -29,6 +29,9 @@ public sealed partial class RocksStore : IStore
     private const int ReplicationScanThreads = 2;
     private const int ListingScanThreads = 2;
 
+    // With more restarts for compactions, a store that keeps growing and shrinking might never complete a scrub.
+    private const int MaxScrubRestarts = 8;
+
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly RocksDatabase _rocksDb;
@@ -40,6 +43,7 @@ public sealed partial class RocksStore : IStore
     private readonly ReadThreads _listingScans;
     private readonly StoreWriter _writer;
     private readonly GroupCommitter _committer;
+    private readonly CompactionPolicy _compactionPolicy;
     private readonly Compactor _compactor;
     private readonly StorageInstruments _instruments;
     private readonly Quarantine _quarantine;
@@ -48,6 +52,7 @@ public sealed partial class RocksStore : IStore
     // The key in the tombstone index at which the next CollectTombstonesAsync continues. One caller at a time.
     private byte[]? _nextTombstoneIndexKey;
     private StoreScrub? _scrub; // the scrub in progress; one caller at a time
+    private int _scrubRestarts; // for compactions, since the caller began the pass
 
     private RocksStore(RocksStoreOptions options, DataDirectory directory, RocksDbHandle db, OpenedStore opened)
     {
@@ -69,8 +74,8 @@ public sealed partial class RocksStore : IStore
         // A tombstone has a row in its own index, in the entries and in the change index. No compaction frees these.
         long tombstoneBytes = 3 * _rocksDb.TableBytes(ColumnFamily.Tombstones);
         long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes) - tombstoneBytes;
-        var compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
-        _writer = new StoreWriter(_rocksDb, cache, compactionPolicy, directory, _instruments, options, opened);
+        _compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
+        _writer = new StoreWriter(_rocksDb, cache, _compactionPolicy, directory, _instruments, options, opened);
         _committer = new GroupCommitter(
             _writer,
             _rocksDb,
@@ -79,7 +84,7 @@ public sealed partial class RocksStore : IStore
             options.TimeProvider,
             options.NodeName
         );
-        _compactor = new Compactor(_rocksDb, compactionPolicy, _committer, _instruments, options);
+        _compactor = new Compactor(_rocksDb, _compactionPolicy, _committer, _instruments, options);
         _instruments.Observe(() => State);
     }
 
@@ -518,8 +523,12 @@ public sealed partial class RocksStore : IStore
 
     private ScrubResult? ScrubStep(bool restart)
     {
-        if (restart || _scrub is null)
+        // A pass takes minutes, and its snapshot would keep the space of deleted entries for that long.
+        bool givesWay =
+            _scrub is not null && _scrubRestarts < MaxScrubRestarts && _compactionPolicy.WaitsFor(_scrub.Sequence);
+        if (restart || _scrub is null || givesWay)
         {
+            _scrubRestarts = givesWay && !restart ? _scrubRestarts + 1 : 0;
             _scrub?.Dispose();
             _scrub = new StoreScrub(_rocksDb);
         }

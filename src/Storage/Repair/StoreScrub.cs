@@ -38,6 +38,9 @@ internal sealed class StoreScrub : IDisposable
         _state = rocksDb.StateOf(_snapshot);
     }
 
+    /// <summary>RocksDB's sequence of the snapshot that this pass reads.</summary>
+    public long Sequence => _snapshot.Sequence;
+
     /// <summary>Reads the next rows. Returns <see langword="null"/> while more are left.</summary>
     /// <exception cref="StoreFailedException">The store is damaged.</exception>
     public ScrubResult? Step()

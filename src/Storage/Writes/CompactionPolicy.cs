@@ -43,6 +43,15 @@ internal sealed class CompactionPolicy
         }
     }
 
+    /// <summary>Returns whether a compaction is due, and must wait for the snapshot with this sequence.</summary>
+    public bool WaitsFor(long snapshot)
+    {
+        lock (_lock)
+        {
+            return snapshot < _dueSince;
+        }
+    }
+
     /// <summary>Returns the free bytes that a compaction needs, because it deletes the old files last.</summary>
     /// <param name="state">The store's state.</param>
     /// <param name="tombstoneIndexBytes">The size of the tombstone index. The tombstones take up to twice that.</param>

@@ -64,6 +64,20 @@ public sealed class CompactorTests : IDisposable
     }
 
     [Fact]
+    public async Task A_scrub_begins_again_instead_of_keeping_the_space()
+    {
+        await using RocksStore store = RocksStore.Open(Options);
+        await FillAsync(store, LongValueBytes);
+        Assert.Null(await store.ScrubAsync(restart: true));
+        await DeleteAsync(store, LongValueBytes);
+
+        ScrubResult? result = await store.ScrubAsync(restart: false);
+        Assert.Equal(store.State.Applied, result?.Applied);
+        Assert.Null(result?.Difference);
+        await UntilSpaceIsFreeAsync(Options);
+    }
+
+    [Fact]
     public async Task Writes_pass_a_compaction_and_stopping_cancels_it()
     {
         using var mayCompact = new ManualResetEventSlim();
