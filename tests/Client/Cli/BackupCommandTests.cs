@@ -185,7 +185,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await File.WriteAllTextAsync(damaged, "?");
         run = await daemon.Around().RunAsync("backup", "--verify", damaged);
         Assert.Equal(
-            (1, "", $"diststore: {damaged} is damaged: it ends too early.\n"),
+            (1, "", $"diststore: {damaged} is damaged: it ends too early\n"),
             (run.Code, run.Output, run.Error)
         );
         Assert.Equal(6, (await daemon.Around().RunAsync("backup", "--verify", _folder["none"])).Code);
