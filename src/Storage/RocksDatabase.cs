@@ -80,6 +80,9 @@ internal sealed class RocksDatabase : IDisposable
         }
     }
 
+    /// <summary>The size of the table files of all families in bytes.</summary>
+    public long TotalTableBytes => Enum.GetValues<ColumnFamily>().Sum(TableBytes);
+
     /// <summary>The ranges of entries that scans can skip.</summary>
     public TombstoneRanges TombstoneRanges { get; } = new();
 

@@ -73,7 +73,7 @@ public sealed partial class RocksStore : IStore
 
         // A tombstone has a row in its own index, in the entries and in the change index. No compaction frees these.
         long tombstoneBytes = 3 * _rocksDb.TableBytes(ColumnFamily.Tombstones);
-        long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes) - tombstoneBytes;
+        long tableBytes = _rocksDb.TotalTableBytes - tombstoneBytes;
         _compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
         _writer = new StoreWriter(_rocksDb, cache, _compactionPolicy, directory, _instruments, options, opened);
         _committer = new GroupCommitter(

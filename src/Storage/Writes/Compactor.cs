@@ -97,7 +97,7 @@ internal sealed partial class Compactor : IDisposable
         await _committer.RunAsync(CompletionPoint.Fsynced, static writer => writer.RepeatMeta());
         if (!_isStopping)
         {
-            long tableBytes = Enum.GetValues<ColumnFamily>().Sum(_rocksDb.TableBytes);
+            long tableBytes = _rocksDb.TotalTableBytes;
             double seconds = _options.TimeProvider.GetElapsedTime(startedAt).TotalSeconds;
             LogCompacted(_options.Logger, _options.Path, tableBytes, seconds);
         }
