@@ -35,6 +35,20 @@ public sealed class ClusterProbeTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => serving);
     }
 
+    // Many probes run at once, so that a race between two timers would show.
+    [Fact, Trait("Category", "long")]
+    public async Task A_frozen_node_is_silent()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start(); // the kernel accepts the connections, and nobody reads them
+        string frozen = $"{listener.LocalEndpoint}";
+
+        PeerIdentity identity = ClusterKey.IdentityOf(Key, PeerRole.Node, "b");
+        var probe = new ClusterProbe("diststore", new Release(Protocol: 1, "b"), ClusterPort.Voter, identity);
+        string results = await probe.RunAsync(Enumerable.Repeat(frozen, 40));
+        Assert.All(results.Split('\n'), line => Assert.Equal($"{frozen} silent", line));
+    }
+
     private static async Task ServeAsync(TcpListener listener, CancellationToken stop)
     {
         await using ServiceProvider services = new ServiceCollection().AddLogging().BuildServiceProvider();

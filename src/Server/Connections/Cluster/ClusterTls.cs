@@ -14,6 +14,10 @@ namespace Diststore.Server.Connections.Cluster;
 /// certificate's hash in its proof of the cluster key. This is the channel binding <c>tls-server-end-point</c> of RFC
 /// 5929.
 /// </summary>
+/// <remarks>
+/// <see cref="OpeningConnection"/> limits the time. The timeout of TLS keeps its longer default, because it would close
+/// the connection without a reason, and a silent peer would look like one that refuses.
+/// </remarks>
 internal static class ClusterTls
 {
     private const byte TlsHandshakeRecordType = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)
@@ -43,7 +47,6 @@ internal static class ClusterTls
             {
                 LocalCertificate = certificate.TargetCertificate,
                 RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
-                HandshakeTimeout = ConnectionGuard.Timeout,
                 OnAuthenticateAsServer = (_, orleansOptions) =>
                 {
                     var options = (SslServerAuthenticationOptions)orleansOptions.SslServerAuthenticationOptions;
@@ -61,7 +64,6 @@ internal static class ClusterTls
             new TlsOptions
             {
                 RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
-                HandshakeTimeout = ConnectionGuard.Timeout,
                 OnAuthenticateAsClient = static (_, orleansOptions) =>
                 {
                     var options = (SslClientAuthenticationOptions)orleansOptions.SslClientAuthenticationOptions;

@@ -163,20 +163,25 @@ public sealed partial class ConnectionGuard(
         }
 
         // If the TLS handshake fails, its middleware returns without an exception. Then no problem is known yet.
-        return opening.Problem ?? "did not complete the TLS handshake: it did not wait, or has no cluster key";
+        return opening.Problem ?? DescribeFailure(opening, exception: null);
     }
 
     private static bool IsConnectionError(Exception exception) =>
         exception is IOException or OperationCanceledException or ConnectionAbortedException;
 
-    private static string DescribeFailure(OpeningConnection opening, Exception exception)
+    private static string DescribeFailure(OpeningConnection opening, Exception? exception)
     {
         if (opening.HasTimedOut)
         {
             return $"did not complete the handshake within {Timeout.TotalSeconds} s";
         }
 
-        return exception is HandshakeException ? exception.Message : $"broke off the handshake: {exception.Message}";
+        return exception switch
+        {
+            null => "did not complete the TLS handshake: it did not wait, or has no cluster key",
+            HandshakeException => exception.Message,
+            _ => $"broke off the handshake: {exception.Message}",
+        };
     }
 
     private void Complete(OpeningConnection opening)
