@@ -142,9 +142,13 @@ internal sealed class PlainClients : IAsyncDisposable
     {
         Wire wire = await ConnectAsync();
         _sent[kind] = 0;
-        _loops.Add(
-            NumberedKey.EachAsync(StepsPerSecond, () => StepAsync(_sent, kind, n => step(wire, n)), _stop.Token)
-        );
+        _loops.Add(NumberedKey.EachAsync(StepsPerSecond, SendUnlessAheadAsync, _stop.Token));
+
+        // The reader of the stream writes twice for each entry. On a busy machine, it would fall behind for good.
+        Task SendUnlessAheadAsync() =>
+            _received.TryGetValue(kind, out int received) && _sent[kind] - received >= StepsInARow
+                ? Task.CompletedTask
+                : StepAsync(_sent, kind, n => step(wire, n));
     }
 
     private async Task ListenAsync(string kind, string subscribe, Func<int, string> message)
