@@ -8,6 +8,7 @@ namespace Diststore.EndToEnd.Tests.Runbooks;
 /// Runs every command of docs/runbooks as written, as root on machines with the addresses of the documentation. Each
 /// page continues with the cluster that the page before it left. <c>Runbooks/run.sh</c> has the machines.
 /// </summary>
+[Trait("Part", "runbooks")]
 public sealed partial class RunbookTests
 {
     // This page of docs/guides runs on the same machines.
