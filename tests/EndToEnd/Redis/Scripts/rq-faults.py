@@ -6,6 +6,9 @@ import time
 from redis import Redis
 from rq import Queue, Worker
 
+# A worker forks for each job. On a busy machine, it would otherwise fall behind for good.
+MAX_WAITING_JOBS = 20
+
 
 def append(name, line):
     with open(name, "a") as file:
@@ -21,5 +24,7 @@ if __name__ == "__main__":
     else:
         for number in range(int(jobs)):
             time.sleep(1 / int(per_second))
+            while len(queue) >= MAX_WAITING_JOBS:
+                time.sleep(1 / int(per_second))
             queue.enqueue("rq-faults.append", "ran", number)
             append("acknowledged", number)
