@@ -199,7 +199,8 @@ gateway_cases=(
   'fast|jobs of BullMQ; Valkey without `WAITAOF`|||jobs'
   'slow|`SET`, 50 connections|||set 50 1'
   'slow|`SET`, 50 connections, pipelines of 16|||set 50 16'
-  'slow|jobs of BullMQ; Valkey without `WAITAOF`|||jobs')
+  'slow|jobs of BullMQ; Valkey without `WAITAOF`|||jobs'
+  'slow|the same with a backlog of 1,000|||jobs 1000')
 
 start_proxy() { # SERVER HOST
   address[$1-proxy]=$2:$free_port
@@ -242,7 +243,11 @@ gateway_row() {
   rm -f "$work"/*.rates
   for ((round = 1; round <= rounds; round++)); do
     for server in gateway valkey-proxy $3; do
-      if [[ $5 == jobs ]]; then workers jobs "${address[$server]}" "$seconds"; else rate "$server" "${load[@]}"; fi >>"$work/$server.rates"
+      if [[ $5 == jobs* ]]; then
+        workers jobs "${address[$server]}" "$seconds" "${load[@]:1}"
+      else
+        rate "$server" "${load[@]}"
+      fi >>"$work/$server.rates"
     done
   done
   rm -f "$work/slow-syncs"

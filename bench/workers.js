@@ -31,7 +31,8 @@ async function microsecondsOf(work) {
 }
 
 // Prints the jobs per second that BullMQ adds and completes. Each completed job is replaced by a new one.
-async function jobs(server, seconds) {
+// With the default backlog the queue often runs empty, and the worker then fetches one job at a time.
+async function jobs(server, seconds, backlog = 2 * AT_ONCE) {
   const { Queue, Worker } = await import('bullmq');
   const connection = { url: `redis://${server}` };
   const queue = new Queue(`bench-${process.pid}`, { connection }).on('error', fail);
@@ -42,7 +43,7 @@ async function jobs(server, seconds) {
     completed++;
     add();
   });
-  await Promise.all(times(2 * AT_ONCE, add));
+  await Promise.all(times(Number(backlog), add));
   while (completed < AT_ONCE) {
     await once(worker, 'completed');
   }
