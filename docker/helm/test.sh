@@ -28,7 +28,7 @@ image=${IMAGE:-diststore:$(sed -n 's/^appVersion: //p' "$here/diststore/Chart.ya
 namespace=diststore-test-$RANDOM
 selector=app.kubernetes.io/instance=diststore,app.kubernetes.io/component=node
 work=$(mktemp -d)
-cordoned='' forwarder=''
+cordoned='' forwarder='' nodes_secret=diststore
 
 k() { kubectl --namespace "$namespace" "$@"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
@@ -188,8 +188,9 @@ step_secret() {
   mkdir "$work/own"
   for key in cluster-key tokens token metrics-token; do secret ".$key" | base64 -d >"$work/own/$key"; done
   echo "own read $(printf %s "$token" | sha256sum | cut -d ' ' -f 1)" >>"$work/own/tokens"
-  k create secret generic own --from-file "$work/own" >/dev/null
-  release --set existingSecret=own
+  nodes_secret=own
+  k create secret generic "$nodes_secret" --from-file "$work/own" >/dev/null
+  release --set "existingSecret=$nodes_secret"
   start_forwarding
   curl --silent --show-error --fail --max-time 30 --output /dev/null "$url/v1/cluster" --header "Authorization: Bearer $token"
   stop_forwarding
@@ -294,7 +295,8 @@ step_gateways() {
   follow_guide Gateways >/dev/null
   follow_guide 'A gateway as a sidecar'
   awk '/^```/ { inside = /yaml/; next } inside' "$here/diststore/README.md" |
-    sed "s|registry.example.org/diststore:.*|$image|" | k apply --filename -
+    sed -e "s|registry.example.org/diststore:.*|$image|" -e "s|{name: diststore,|{name: $nodes_secret,|" |
+    k apply --filename -
   k rollout status deployment/web --timeout 5m >/dev/null
   check_no_cluster_key diststore-gateway
   check_no_cluster_key web
