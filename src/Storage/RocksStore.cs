@@ -71,9 +71,10 @@ public sealed partial class RocksStore : IStore
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId, options.TimeProvider);
 
-        // A tombstone has a row in its own index, in the entries and in the change index. No compaction frees these.
-        long tombstoneBytes = 3 * _rocksDb.TableBytes(ColumnFamily.Tombstones);
-        long tableBytes = _rocksDb.TotalTableBytes - tombstoneBytes;
+        // The indexes do not count, because they repeat the keys. Nor do the tombstones among the entries, which no
+        // compaction frees, and which are about as large as their index.
+        ColumnFamily[] dataFamilies = [ColumnFamily.Entries, ColumnFamily.Values, ColumnFamily.Local];
+        long tableBytes = dataFamilies.Sum(_rocksDb.TableBytes) - _rocksDb.TableBytes(ColumnFamily.Tombstones);
         _compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
         _writer = new StoreWriter(_rocksDb, cache, _compactionPolicy, directory, _instruments, options, opened);
         _committer = new GroupCommitter(

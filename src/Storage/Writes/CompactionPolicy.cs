@@ -23,7 +23,7 @@ internal sealed class CompactionPolicy
 
     /// <summary>
     /// Starts with the state of a store that was just opened. The peak is not stored, so this estimates it from the
-    /// size of the table files. Otherwise a restart after the deletes would keep the space for good.
+    /// size of the entries' table files. Otherwise a restart after the deletes would keep the space for good.
     /// </summary>
     public CompactionPolicy(StoreState state, long tableBytes, long sequence)
     {

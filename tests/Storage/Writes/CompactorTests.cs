@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
+using System.Security.Cryptography;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
@@ -61,6 +63,62 @@ public sealed class CompactorTests : IDisposable
         }
 
         await UntilSpaceIsFreeAsync(Options);
+    }
+
+    [Fact]
+    public async Task A_restart_does_not_mistake_the_indexes_of_long_keys_for_deleted_data()
+    {
+        const int KeyLength = 4000;
+        const int KeysPerBatch = 200;
+        await using (RocksStore store = RocksStore.Open(Options))
+        {
+            while (store.State.LiveBytes < DataBytes)
+            {
+                Batch batch = StoreWrites.Next(
+                    store.State.Last,
+                    [
+                        .. Enumerable
+                            .Range(0, KeysPerBatch)
+                            .Select(static _ => (RandomNumberGenerator.GetHexString(KeyLength), (string?)"1")),
+                    ]
+                );
+                DateTimeOffset tomorrow = _time.GetUtcNow().AddDays(1);
+                batch = batch with
+                {
+                    Entries = [.. batch.Entries.Select(entry => entry with { ExpiresAt = tomorrow })],
+                };
+                await store.AppendAsync(1, batch);
+                await store.ApplyAsync(batch.Last);
+            }
+
+            store.Flush();
+        }
+
+        await using RocksStore reopened = RocksStore.Open(Options);
+        for (int i = 0; i < 20; i++)
+        {
+            _time.AdvanceSeconds(1);
+            await reopened.WriteAsync(("kept", "1"));
+        }
+
+        Assert.DoesNotContain(StartedEvent, _log.Events);
+    }
+
+    [Theory]
+    [InlineData(1000)]
+    [InlineData(LongValueBytes)]
+    public async Task A_restart_after_the_deletes_still_frees_the_disk(int valueBytes)
+    {
+        await using (RocksStore store = RocksStore.Open(Options))
+        {
+            await FillAsync(store, valueBytes);
+            await DeleteAsync(store, valueBytes);
+        }
+
+        await using RocksStore reopened = RocksStore.Open(Options);
+
+        // RocksDB's own compactions may be the first to free the space, so nothing need be logged.
+        await _time.AdvanceUntilAsync(() => Task.FromResult(FolderBytes(Options) < DataBytes / 4));
     }
 
     [Fact]
