@@ -35,15 +35,22 @@ internal static class WireSchema
             ),
         ];
         Member[] members = [.. sent.SelectMany(MembersOf)];
+        Type[] calls = [.. types.Where(IsCall)];
+        Type[] used =
+        [
+            .. members.Select(static member => member.Type),
+            .. calls.SelectMany(ArgumentsOf),
+            .. calls.Select(ResultOf).OfType<Type>(),
+        ];
         IEnumerable<string> all =
         [
             .. sent.Select(static type => $"type {Name(type)}"),
-            .. members.Select(static member => $"member {Name(member.Of)} {member.Id}: {Name(member.Type)}"),
-            .. members
-                .SelectMany(static member => Parts(member.Type))
-                .Where(static type => type.IsEnum)
-                .SelectMany(ValuesOf),
-            .. types.Where(IsCall).SelectMany(Calls),
+            // Without the name, two members of one type could swap their ids unnoticed.
+            .. members.Select(static member =>
+                $"member {Name(member.Of)} {member.Id} {member.Name}: {Name(member.Type)}"
+            ),
+            .. used.SelectMany(Parts).Where(static type => type.IsEnum).SelectMany(ValuesOf),
+            .. calls.SelectMany(Calls),
             .. Formats(),
         ];
         return [.. all.Distinct().Order(StringComparer.Ordinal)];
@@ -57,22 +64,31 @@ internal static class WireSchema
             .Select(static property => ((MemberInfo)property, property.PropertyType))
             .Concat(type.GetFields(Own).Select(static field => ((MemberInfo)field, field.FieldType)))
             .Where(static member => member.Item1.IsDefined(typeof(IdAttribute)))
-            .Select(member => new Member(type, member.Item1.GetCustomAttribute<IdAttribute>()!.Id, member.Item2));
+            .Select(member => new Member(
+                type,
+                member.Item1.GetCustomAttribute<IdAttribute>()!.Id,
+                member.Item1.Name,
+                member.Item2
+            ));
     }
 
     // The code generator creates a type for each call, with the arguments as fields.
     private static bool IsCall(Type type) => type.IsDefined(typeof(CompoundTypeAliasAttribute), inherit: false);
 
+    private static IEnumerable<Type> ArgumentsOf(Type call) =>
+        call.GetFields(BindingFlags.Instance | BindingFlags.Public)
+            .Where(static field => field.Name.StartsWith("arg", StringComparison.Ordinal))
+            .OrderBy(static field => field.Name, StringComparer.Ordinal)
+            .Select(static field => field.FieldType);
+
+    private static Type? ResultOf(Type call) =>
+        call.BaseType is { IsGenericType: true } request ? request.GetGenericArguments()[0] : null;
+
     // A call can have several aliases.
     private static IEnumerable<string> Calls(Type type)
     {
-        IEnumerable<string> arguments = type.GetFields(BindingFlags.Instance | BindingFlags.Public)
-            .Where(static field => field.Name.StartsWith("arg", StringComparison.Ordinal))
-            .OrderBy(static field => field.Name, StringComparer.Ordinal)
-            .Select(static field => Name(field.FieldType));
-        string result = type.BaseType is { IsGenericType: true } request
-            ? Name(request.GetGenericArguments()[0])
-            : "nothing";
+        IEnumerable<string> arguments = ArgumentsOf(type).Select(Name);
+        string result = ResultOf(type) is { } returned ? Name(returned) : "nothing";
         return type.GetCustomAttributes<CompoundTypeAliasAttribute>()
             .Select(static alias =>
                 string.Join('.', alias.Components.Select(static part => part is Type of ? Name(of) : $"{part}"))
@@ -127,5 +143,5 @@ internal static class WireSchema
             _ => type.GetCustomAttribute<AliasAttribute>(inherit: false)?.Alias ?? type.FullName!,
         };
 
-    private sealed record Member(Type Of, uint Id, Type Type);
+    private sealed record Member(Type Of, uint Id, string Name, Type Type);
 }
