@@ -74,7 +74,8 @@ on unpacked useradd --create-home guest
 beside=(nsenter --net="/run/netns/$id-unpacked")
 as_guest=("${beside[@]}" chroot --userspec=guest:guest "$work/unpacked"
   /usr/bin/env -i --chdir=/home/guest "PATH=/opt/diststore-$version/bin")
-for program in diststore diststored diststore-gateway; do has "$("${as_guest[@]}" $program --version)" "$version"; done
+# The commit follows the plus sign.
+for program in diststore diststored diststore-gateway; do has "$("${as_guest[@]}" $program --version)" "$version+"; done
 "${as_guest[@]}" diststored >"$work/unpacked.log" 2>&1 &
 daemon=$!
 "${beside[@]}" redis-server --bind 127.0.0.1 --port 6390 --save '' --dir "$work" >"$work/redis.log" 2>&1 &
