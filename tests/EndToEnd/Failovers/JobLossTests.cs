@@ -92,7 +92,13 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
         }
 
         output.WriteLine(Count());
-        Assert.True(Lost().Length == 0, $"{Count()}\n{DescribeLost()}\n{Tails()}");
+        if (Lost().Length > 0)
+        {
+            // A job that has not run may still be stored. Celery would then have the key "celery" or "unacked".
+            Answer keys = await cluster[1].Http.FetchAsync("/v1/kv?limit=20");
+            Assert.Fail($"{Count()}\n{DescribeLost()}\nthe first keys: {keys.Text}\n{Tails()}");
+        }
+
         Assert.All(_producers, static producer =>
             Assert.True(producer is { HasExited: true, ExitCode: 0 }, producer.Tail())
         );
@@ -168,7 +174,7 @@ public sealed class JobLossTests(ITestOutputHelper output) : IDisposable
     private string DescribeLost()
     {
         string[] logged = [.. _workers.SelectMany(static worker => worker.Output.Split('\n'))];
-        List<string> lines = [];
+        List<string> lines = [$"workers have restarted {Ids("started").Length - _workers.Count} times"];
         foreach (string id in Lost().Take(MaxDescribedJobs))
         {
             lines.Add($"lost: {id}");
