@@ -87,9 +87,11 @@ internal static class StoreWrites
             DateTimeOffset.UnixEpoch
         );
 
-    public static async Task<Batch> WriteAsync(this IStore store, params (string Key, string? Value)[] writes)
+    public static Task<Batch> WriteAsync(this IStore store, params (string Key, string? Value)[] writes) =>
+        store.WriteAsync(Next(store.State.Last, writes));
+
+    public static async Task<Batch> WriteAsync(this IStore store, Batch batch)
     {
-        Batch batch = Next(store.State.Last, writes);
         Assert.Equal(AppendStatus.Persisted, (await store.AppendAsync(1, batch)).Status);
         await store.ApplyAsync(batch.Last);
         return batch;
@@ -110,9 +112,7 @@ internal static class StoreWrites
                 entries.Add(new Entry($"k{i:000000}", value, null, new LogPosition(1, last.Sequence + 1 + i - done)));
             }
 
-            var batch = new Batch(last, entries.ToImmutable(), DateTimeOffset.UnixEpoch);
-            await store.AppendAsync(1, batch);
-            await store.ApplyAsync(batch.Last);
+            await store.WriteAsync(new Batch(last, entries.ToImmutable(), DateTimeOffset.UnixEpoch));
         }
     }
 

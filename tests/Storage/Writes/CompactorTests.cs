@@ -87,8 +87,7 @@ public sealed class CompactorTests : IDisposable
                 {
                     Entries = [.. batch.Entries.Select(entry => entry with { ExpiresAt = tomorrow })],
                 };
-                await store.AppendAsync(1, batch);
-                await store.ApplyAsync(batch.Last);
+                await store.WriteAsync(batch);
             }
 
             store.Flush();
@@ -118,7 +117,7 @@ public sealed class CompactorTests : IDisposable
         await using RocksStore reopened = RocksStore.Open(Options);
 
         // RocksDB's own compactions may be the first to free the space, so nothing need be logged.
-        await _time.AdvanceUntilAsync(() => Task.FromResult(FolderBytes(Options) < DataBytes / 4));
+        await UntilFolderIsSmallAsync(Options);
     }
 
     [Fact]
@@ -216,9 +215,12 @@ public sealed class CompactorTests : IDisposable
     private Task UntilLoggedAsync(int eventId) =>
         _time.AdvanceUntilAsync(() => Task.FromResult(_log.Events.Contains(eventId)));
 
+    private Task UntilFolderIsSmallAsync(RocksStoreOptions options) =>
+        _time.AdvanceUntilAsync(() => Task.FromResult(FolderBytes(options) < DataBytes / 4));
+
     private async Task UntilSpaceIsFreeAsync(RocksStoreOptions options)
     {
-        await _time.AdvanceUntilAsync(() => Task.FromResult(FolderBytes(options) < DataBytes / 4));
+        await UntilFolderIsSmallAsync(options);
         await UntilLoggedAsync(CompactedEvent);
     }
 
