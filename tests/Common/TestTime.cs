@@ -85,9 +85,15 @@ internal sealed class TestTime : TimeProvider
     {
         for (int second = 0; second < seconds; second++)
         {
-            Advance(TimeSpan.FromSeconds(1));
-            Array.ForEach(FindTimers(timer => timer.DueAt <= Ticks), static timer => timer.Fire());
+            AdvanceAndFire(TimeSpan.FromSeconds(1));
         }
+    }
+
+    /// <summary>Advances the clock in one step, and fires the timers that are due then.</summary>
+    public void AdvanceAndFire(TimeSpan by)
+    {
+        Advance(by);
+        Array.ForEach(FindTimers(timer => timer.DueAt <= Ticks), static timer => timer.Fire());
     }
 
     /// <summary>Advances the clock second by second, until a condition holds.</summary>

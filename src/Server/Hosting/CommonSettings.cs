@@ -196,6 +196,7 @@ public abstract record CommonSettings
         http.MaxWatchers = Limits.MaxWatchers;
         http.FailoverTimeout = Redis.FailoverTimeout.Value;
         http.MaxCommandTime = Redis.MaxCommandTime.Value;
+        http.RequeuesPops = Redis.RequeuePops;
     }
 
     /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>

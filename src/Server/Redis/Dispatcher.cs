@@ -351,10 +351,12 @@ internal sealed class Dispatcher(Session session)
 
         if (command.Failure is { } failure)
         {
+            session.OnError(failure.Text);
             WriteFailure(command, failure);
         }
         else if (Errors.TextOf(command.Result!.Value) is { } error)
         {
+            session.OnError(error);
             command.Failure = command.Data!.Cost == CostClass.Script ? ScriptFailure : new Failure(error);
         }
 

@@ -11,18 +11,21 @@ namespace Diststore.Server.Redis;
 /// <summary>
 /// Finds out whether a client has <i>taken over</i> (is now responsible for) the elements of its blocking pops. First,
 /// its machine must acknowledge the replies. That the socket has taken them is not enough: a paused process wakes up,
-/// and writes to a client that has left. Second, the pop is <i>held</i> until a <see cref="HoldEnd"/>.
-/// <see cref="PopDelivery"/> then decides. Not thread-safe.
+/// and writes to a client that has left. Second, the pop is <i>held</i> until a <see cref="HoldEnd"/>, and nothing may
+/// fail meanwhile. RQ and Celery record a job by further commands, and drop it if one of those fails. In doubt, a
+/// duplicate is better than a loss. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
 /// <param name="socket">Its socket.</param>
 /// <param name="stats">Counts the sent bytes after TLS encryption, as the socket does.</param>
 /// <param name="session">The connection's session.</param>
+/// <param name="stalls">Notices the stalls of this process.</param>
 internal sealed class PopDeliveryTracker(
     ConnectionContext connection,
     Socket? socket,
     ConnectionStats stats,
-    Session session
+    Session session,
+    StallMonitor stalls
 )
 {
     private readonly Queue<Hold> _holds = new(); // of the replies that were sent, the oldest first
@@ -30,6 +33,15 @@ internal sealed class PopDeliveryTracker(
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
     private long _inputs; // how often bytes have arrived
     private long? _lastPopAt; // the timestamp of the last send with elements
+
+    // The event that ends a hold.
+    private enum HoldEnd
+    {
+        Time,
+        NextPop,
+        ClosedByClient,
+        ClosedByServer,
+    }
 
     private TimeProvider Time => session.Services.Cluster.Time;
 
@@ -83,49 +95,41 @@ internal sealed class PopDeliveryTracker(
         long previousPopAt = _lastPopAt ?? popAt;
         _lastPopAt = popAt;
         ClientGroup group = session.Group;
-        TimeSpan waitedBefore = group.WaitedTime;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync(hold);
-        if (hasArrived)
-        {
-            await HoldAsync(hold, group, waitedBefore);
-        }
-
-        var delivery = new PopDelivery(
-            hasArrived,
-            hold.End.Task.IsCompleted ? await hold.End.Task : HoldEnd.Time,
-            hold.WasPaused,
-            OwnFailure: session.LastFailure.Age(Time),
-            GroupFailure: group.LastFailure.Age(Time),
-            GroupDrop: group.LastDrop.Age(Time),
-            Reply: Time.GetElapsedTime(popAt),
-            PreviousReply: Time.GetElapsedTime(previousPopAt)
-        );
-        result.SetResult(!delivery.MustRequeue());
+        bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync();
+        result.SetResult(hasArrived && !MustRequeue(await HoldAsync(hold.End.Task), group, popAt, previousPopAt));
         await earlier;
     }
 
-    // The time in which a command of the group waits does not count, because that command can still fail. Under a
-    // steady overload, the hold ends as if one command had waited for as long as it may.
-    private async Task HoldAsync(Hold hold, ClientGroup group, TimeSpan waitedBefore)
+    private async Task<HoldEnd> HoldAsync(Task<HoldEnd> end)
     {
-        TimeSpan maxWaited = session.Services.Cluster.Times.MaxWait;
-        TimeSpan held = TimeSpan.Zero;
-        TimeSpan due = WaitTimes.PopHold;
-        while (held < due && !hold.End.Task.IsCompleted)
-        {
-            TimeSpan step = due - held < WaitTimes.PopHold ? due - held : WaitTimes.PopHold;
-            long began = Time.GetTimestamp();
-            await hold.End.Task.WaitAsync(step, Time).IgnoreFailure();
-            hold.WasPaused |= Time.GetElapsedTime(began) >= WaitTimes.PopHoldWithPause;
-            held += step;
-            TimeSpan waited = group.WaitedTime - waitedBefore;
-            due = WaitTimes.PopHold + (waited < maxWaited ? waited : maxWaited);
-        }
+        await end.WaitAsync(WaitTimes.PopHoldAtStop, Time).IgnoreFailure();
+        TimeSpan rest = WaitTimes.PopHold - WaitTimes.PopHoldAtStop;
+        await end.WaitAsync(rest, Time, session.Services.Pops.Stopping).IgnoreFailure();
+        return end.IsCompleted ? await end : HoldEnd.Time;
     }
 
+    private bool MustRequeue(HoldEnd end, ClientGroup group, long popAt, long previousPopAt) =>
+        end switch
+        {
+            HoldEnd.NextPop => session.LastFailure.Age(Time) <= Time.GetElapsedTime(popAt),
+            HoldEnd.Time => HasFailed(group, popAt),
+
+            // A busy worker notices a failure only after its previous job. It then closes without reading the reply.
+            HoldEnd.ClosedByClient => HasFailed(group, previousPopAt) || Affects(group.LastDrop, previousPopAt),
+            _ => true,
+        };
+
+    // A stall counts as a failure of all groups, because their commands may have timed out.
+    private bool HasFailed(ClientGroup group, long popAt) =>
+        Affects(group.LastFailure, popAt) || Affects(stalls.Check(), popAt);
+
+    // Returns whether a failure came after the reply of a pop, or shortly before it.
+    private bool Affects(LastOccurrence failure, long popAt) =>
+        failure.Age(Time) < Time.GetElapsedTime(popAt) + WaitTimes.PopLookBack;
+
     // Returns whether the client's machine has all that was sent so far.
-    private async Task<bool> WaitForArrivalAsync(Hold hold)
+    private async Task<bool> WaitForArrivalAsync()
     {
         long sentBytes = stats.SentBytes;
         bool wasOpenAfterSend = !connection.ConnectionClosed.IsCancellationRequested;
@@ -133,9 +137,7 @@ internal sealed class PopDeliveryTracker(
         long ackedBefore = 0;
         while (Time.GetElapsedTime(progressAt) < ClientAccount.MaxStall)
         {
-            long began = Time.GetTimestamp();
             await Task.Delay(WaitTimes.PopCheckPeriod, Time);
-            hold.WasPaused |= Time.GetElapsedTime(began) >= WaitTimes.PopHoldWithPause;
             if (TcpInfo.Of(socket) is not { AckedBytes: { } acked } tcp)
             {
                 return wasOpenAfterSend;
@@ -161,8 +163,5 @@ internal sealed class PopDeliveryTracker(
         public long InputsBefore => inputsBefore;
 
         public TaskCompletionSource<HoldEnd> End { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-        /// <inheritdoc cref="PopDelivery.WasPaused"/>
-        public bool WasPaused { get; set; }
     }
 }

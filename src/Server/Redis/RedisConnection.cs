@@ -64,7 +64,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         );
         _session = new Session(Services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(_session);
-        _popDeliveryTracker = new PopDeliveryTracker(connection, socket, _tracked.Stats, _session);
+        _popDeliveryTracker = new PopDeliveryTracker(connection, socket, _tracked.Stats, _session, connectionServices.Stalls);
         Services.Sessions[_session.Id] = _session;
     }
 
@@ -123,7 +123,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await _onRevoked.DisposeAsync();
 
         // During a stop, a close can also come from a proxy, or from a worker that has lost another connection.
-        await _popDeliveryTracker.EndAsync(isClosedByServer: _isAborted || Services.Pops.IsStopping);
+        bool isStopping = Services.Pops.Stopping.IsCancellationRequested;
+        await _popDeliveryTracker.EndAsync(isClosedByServer: _isAborted || isStopping);
         if (_stopping.IsCancellationRequested)
         {
             // Otherwise each restart would hand out jobs twice that their workers have finished.

@@ -70,11 +70,13 @@ public static class RedisServer
         )
         {
             AllowsFlush = allowsFlush,
+            RequeuesPops = services.GetRequiredService<ServerOptions>().RequeuesPops,
             YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
         });
         builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
+        builder.Services.TryAddSingleton<StallMonitor>();
         builder.Services.TryAddSingleton<ConnectionServices>();
         builder.Services.AddHostedService<PopDrain>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
@@ -175,5 +177,6 @@ internal sealed record ConnectionServices(
     CommandReporter Reporter,
     TokenAuthenticator Tokens,
     ConnectionLimit Connections,
-    RequestStats Stats
+    RequestStats Stats,
+    StallMonitor Stalls
 );

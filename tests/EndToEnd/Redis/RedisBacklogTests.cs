@@ -96,7 +96,7 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         (_, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
-        using var sidekiq = new JobLoad(JobLoad.Sidekiq, server, third.Network) { HasLongTimeout = true };
+        using var sidekiq = new JobLoad(JobLoad.Sidekiq, server, third.Network) { Variables = [JobLoad.LongTimeout] };
         await sidekiq.StartAsync();
 
         await ClearBesideOthersAsync(DueJobs, new Site("node", server, third.Network), cluster);
@@ -121,7 +121,7 @@ public sealed partial class RedisBacklogTests(RedisProgramsTests.Servers servers
         string atRedis = await WorkAsync(backlog, redis);
 
         // A large command can hold up Sidekiq's writes for longer than its default timeout.
-        using var sidekiq = new JobLoad(JobLoad.Sidekiq, servers.Node) { HasLongTimeout = true };
+        using var sidekiq = new JobLoad(JobLoad.Sidekiq, servers.Node) { Variables = [JobLoad.LongTimeout] };
         await sidekiq.StartAsync();
         string atNode = await ClearBesideOthersAsync(backlog, new Site("node", servers.Node), servers.Cluster);
         string atGateway = await ClearBesideOthersAsync(backlog, new Site("gateway", servers.Gateway), servers.Cluster);

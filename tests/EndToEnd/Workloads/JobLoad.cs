@@ -18,13 +18,24 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
 {
     public const string Sidekiq = "sidekiq-faults.rb";
 
-    private const int JobsPerSecond = 10;
+    /// <summary>The variable that gives Sidekiq the timeout of docs/guides/job-queues.md instead of its default.</summary>
+    public const string LongTimeout = "NETWORK_TIMEOUT=20";
 
     private readonly TempDirectory _directory = new();
     private readonly List<ChildProcess> _programs = []; // the last one is the producer
 
-    /// <summary>True if Sidekiq has the timeout of docs/guides/job-queues.md instead of its default.</summary>
-    public bool HasLongTimeout { get; init; }
+    /// <summary>The variables for the script, as <c>NAME=value</c>.</summary>
+    public string[] Variables { get; init; } = [];
+
+    public int JobsPerSecond { get; init; } = 10;
+
+    public IEnumerable<ChildProcess> Workers => _programs.SkipLast(1);
+
+    /// <summary>The number of times that a worker has started.</summary>
+    public int Starts => Ids("started").Length;
+
+    /// <summary>The number of jobs that the producer has enqueued.</summary>
+    public int Enqueued => Ids("acknowledged").Length;
 
     /// <summary>The output of all programs.</summary>
     public string Output => string.Concat(_programs.Select(static program => program.Output));
@@ -62,7 +73,7 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     {
         await InstallAsync(script, Scripts);
         _programs.AddRange(Enumerable.Range(0, workers).Select(number => Start("work", number)));
-        await Eventually.TrueAsync(() => Ids("started").Length == workers, Tails);
+        await Eventually.TrueAsync(() => Starts >= workers, Tails);
         _programs.Add(Start("produce", 0));
         await WaitForJobsAsync(1);
     }
@@ -70,11 +81,11 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     /// <summary>
     /// Waits until so many further jobs, and all earlier ones, have run. Fails if a program has exited.
     /// </summary>
-    public async Task WaitForJobsAsync(int count = JobsPerSecond)
+    public async Task WaitForJobsAsync(int count = 10)
     {
-        int goal = Ids("acknowledged").Length + count;
+        int goal = Enqueued + count;
         bool HasExited() => _programs.Exists(static program => program.HasExited);
-        await Eventually.TrueAsync(() => HasExited() || Ids("acknowledged").Length >= goal, Tails);
+        await Eventually.TrueAsync(() => HasExited() || Enqueued >= goal, Tails);
         string[] acknowledged = Ids("acknowledged");
         await Eventually.TrueAsync(
             () => HasExited() || !acknowledged.Except(Ids("ran")).Any(),
@@ -104,8 +115,7 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     private ChildProcess Start(string role, int number)
     {
         string[] arguments = [role, $"{server.Address}", $"{server.Port}", $"{int.MaxValue}", $"{JobsPerSecond}"];
-        string[] environment = HasLongTimeout ? ["env", "NETWORK_TIMEOUT=20"] : [];
-        string[] command = [.. environment, .. CommandOf(script), .. arguments];
+        string[] command = ["env", .. Variables, .. CommandOf(script), .. arguments];
         return ChildProcess.Start(Scripts, $"{role}-{number}", network?.Wrap(command) ?? command);
     }
 

@@ -7,9 +7,11 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
+using Diststore.Core.Nodes;
 using Diststore.Redis.Commands;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
+using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -26,6 +28,7 @@ public sealed class UnackedPopTests
     private const int Dropped = 69; // event id of the log
 
     private static readonly TimeSpan Tick = WaitTimes.PopCheckPeriod;
+    private static readonly TimeSpan RestOfHold = WaitTimes.PopHold - WaitTimes.PopHoldAtStop;
 
     // Stands still. Otherwise the primary would requeue the pops of a slow test.
     private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
@@ -198,38 +201,121 @@ public sealed class UnackedPopTests
         Assert.Equal(keys, await server.KeysAsync());
     }
 
+    // Celery leaves a reply unread while it runs its timers. So no silence shows that a worker has its job.
+    [Theory]
+    [InlineData("another connection sends quick commands")]
+    [InlineData("the process is stopped")]
+    [InlineData("a write waits, and the process seldom runs")]
+    public async Task A_job_returns_if_its_process_dies_seconds_after_the_pop(string meanwhile)
+    {
+        var time = new TestTime();
+        var nodeTime = new TestTime();
+        var writes = new ObservedWrites();
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: time,
+            nodeTime: nodeTime,
+            store: writes.StoreOf
+        );
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        await other.AskAsync("RPUSH k a");
+        await popping.WriteAsync(Wire.Encode("BRPOP k 0"));
+        await WaitUntilHeldAsync(time);
+
+        switch (meanwhile)
+        {
+            case "another connection sends quick commands":
+                await WorkAsync(server, time, TimeSpan.FromSeconds(4.3));
+                break;
+            case "the process is stopped":
+                time.AdvanceAndFire(TimeSpan.FromSeconds(4.3));
+                break;
+            default:
+                await other.WriteAsync(Wire.Encode("INCR waits"));
+                await Eventually.TrueAsync(() => writes.HasWaitingWrite);
+                for (int run = 0; run < 18; run++)
+                {
+                    time.AdvanceAndFire(TimeSpan.FromMilliseconds(450));
+                    await Eventually.TrueAsync(() => time.HasTimer(WaitTimes.CheckPeriod));
+                }
+
+                writes.MayEnd.SetResult();
+                await other.ReadAsync();
+                break;
+        }
+
+        // The process extends only the pops that it still holds. Its next extension is the last thing that it does.
+        int extensions = writes.Extensions;
+        await WorkUntilAsync(server, time, () => writes.Extensions > extensions);
+        await nodeTime.AdvanceUntilAsync(async () => await server.UnackedPopsAsync() is []);
+        Assert.Contains("k", await server.KeysAsync());
+    }
+
+    [Fact]
+    public async Task A_worker_that_sends_nothing_has_its_job_after_a_minute()
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await StartForWorkersAsync(time);
+        using Wire worker = await server.ConnectAsync();
+        await worker.SendAsync("RPUSH k a", "BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+
+        await WorkAsync(server, time, TimeSpan.FromSeconds(59));
+        Assert.Single(await server.UnackedPopsAsync());
+        long began = time.GetTimestamp();
+        await WorkUntilAsync(server, time, () => AreAllDecided(server));
+
+        // The clock can run ahead of the process, which then sets its timers late.
+        Assert.InRange(time.GetElapsedTime(began).TotalSeconds, 1, 15);
+        Assert.Empty(await server.KeysAsync());
+    }
+
     // Celery records its job on another connection, and RQ on the same one. Both drop the job if that fails.
     [Theory]
-    [InlineData("closes", "", "[]")]
-    [InlineData("closes", "other", "[a]")]
-    [InlineData("pops again", "", "[]")]
-    [InlineData("pops again", "other", "[]")]
-    [InlineData("pops again", "same", "[a]")]
-    [InlineData("works", "", "[]")]
-    [InlineData("works", "other", "[a]")]
-    [InlineData("works", "same", "[a]")]
-    [InlineData("is cut off", "", "[a]")]
-    [InlineData("works through a pause of the node", "", "[a]")]
+    [InlineData("", "closes", "[]")]
+    [InlineData("", "pops again", "[]")]
+    [InlineData("", "is cut off", "[a]")]
+    [InlineData("another connection fails", "closes", "[a]")]
+    [InlineData("another connection fails", "pops again", "[]")]
+    [InlineData("another connection fails", "works", "[a]")]
+    [InlineData("another connection leaves a delayed write", "closes", "[a]")]
+    [InlineData("its connection fails", "pops again", "[a]")]
+    [InlineData("its connection fails", "works", "[a]")]
+    [InlineData("the process stalls for 1 s", "closes", "[a]")]
+    [InlineData("the process stalls for 1 s", "pops again", "[]")]
+    [InlineData("the process stalls for 1 s", "works", "[a]")]
+    [InlineData("the process stalls for 0.5 s", "closes", "[]")]
     public async Task After_a_failure_only_the_next_pop_shows_that_a_worker_has_its_job(
+        string failure,
         string worker,
-        string failingConnection,
         string left
     )
     {
         var time = new TestTime();
-        await using RedisTestServer server = await StartForWorkersAsync(time);
+        var writes = new ObservedWrites();
+        await using RedisTestServer server = await StartForWorkersAsync(time, writes);
         using Wire popping = await server.ConnectAsync();
         using Wire other = await server.ConnectAsync();
+        using Wire reader = await server.ConnectAsync();
         string id = (await popping.SendAsync("CLIENT ID", "RPUSH k a", "BLPOP k 0"))[0][1..];
         await WaitUntilHeldAsync(time);
-        Assert.Equal("$-1", await popping.AskAsync("GET job"));
-        if (failingConnection != "")
+        await WorkAsync(server, time, TimeSpan.FromSeconds(30));
+
+        switch (failure)
         {
-            Assert.StartsWith("-UNKNOWN", await (failingConnection == "same" ? popping : other).AskAsync("INCR fails"));
+            case "another connection fails" or "its connection fails":
+                Wire failing = failure == "its connection fails" ? popping : other;
+                Assert.StartsWith("-UNKNOWN", await failing.AskAsync("INCR fails"));
+                break;
+            case "another connection leaves a delayed write":
+                await LeaveDelayedWriteAsync(server, time, other, writes);
+                break;
+            case "the process stalls for 1 s" or "the process stalls for 0.5 s":
+                time.Advance(TimeSpan.FromSeconds(failure.EndsWith("1 s", StringComparison.Ordinal) ? 1 : 0.5));
+                break;
         }
 
         Assert.Single(await server.UnackedPopsAsync());
-
         switch (worker)
         {
             case "closes":
@@ -239,16 +325,99 @@ public sealed class UnackedPopTests
                 await popping.WriteAsync(Wire.Encode("BLPOP empty 0"));
                 break;
             case "is cut off":
-                await other.AskAsync($"CLIENT KILL ID {id}");
+                await reader.AskAsync($"CLIENT KILL ID {id}");
                 break;
             default:
-                time.Advance(worker == "works" ? WaitTimes.PopHold : 2 * WaitTimes.PopHold);
-                time.FireAll(WaitTimes.PopHold);
+                await WorkThroughHoldAsync(server, time);
                 break;
         }
 
         await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(left, await reader.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Theory]
+    [InlineData(3.8, "[a]")]
+    [InlineData(4.2, "[]")]
+    public async Task A_failure_before_a_pop_counts_for_four_seconds(double seconds, string left)
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await StartForWorkersAsync(time);
+        using Wire worker = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        await other.SendAsync("RPUSH k a");
+        Assert.StartsWith("-UNKNOWN", await other.AskAsync("INCR fails"));
+        await WorkAsync(server, time, TimeSpan.FromSeconds(seconds));
+
+        await worker.AskAsync("BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+        worker.Dispose();
+
+        await WaitUntilPopsResolvedAsync(server, time);
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
+    }
+
+    // Celery records its job in a transaction, and exits if that fails.
+    [Theory]
+    [InlineData("MULTI, HSET unacked tag a, EXEC", "-EXECABORT ", "[a]")]
+    [InlineData("EVAL return(redis.call('incr','n')) 0", "OOM ", "[a]")]
+    [InlineData("SET result a", "-OOM ", "[a]")]
+    [InlineData("INCR cache cache", "-ERR ", "[]")]
+    public async Task A_job_returns_if_its_worker_closes_after_OOM(string commands, string error, string left)
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await StartAtQuotaAsync(time, "RPUSH k a");
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        await popping.AskAsync("BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+
+        Assert.Contains(error, (await other.SendAsync(commands.Split(", ")))[^1], StringComparison.Ordinal);
+        popping.Dispose();
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
+    }
+
+    [Fact]
+    public async Task A_worker_that_gets_OOM_in_each_job_empties_its_queue()
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await StartAtQuotaAsync(time, "RPUSH k a b c");
+        using Wire worker = await server.ConnectAsync();
+
+        foreach (string job in (string[])["a", "b", "c"])
+        {
+            Assert.Equal($"[k {job}]", await worker.AskAsync("BLPOP k 0"));
+            Assert.StartsWith("-OOM ", await worker.AskAsync("SET result a"));
+        }
+
+        await WorkThroughHoldAsync(server, time);
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(["cache"], await server.KeysAsync());
+    }
+
+    [Fact]
+    public async Task Without_requeuing_a_semaphore_gains_no_permit()
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            static options => options.RequeuesPops = false,
+            nodeTime: _nodeTime
+        );
+        using Wire holder = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        string id = (await holder.AskAsync("CLIENT ID"))![1..];
+        await holder.WriteAsync(Wire.Encode("BLPOP permits 0"));
+        await Eventually.TrueAsync(() => server.RedisServices.Waiters.Count > 0);
+        await other.AskAsync("RPUSH permits a");
+        Assert.Equal("[permits a]", await holder.ReadAsync());
+
+        // No copy exists that the death of the process could bring back.
+        Assert.Empty(await server.UnackedPopsAsync());
+        await other.AskAsync($"CLIENT KILL ID {id}");
+
+        await Eventually.TrueAsync(() => server.RedisServices.Sessions.Count == 1);
+        Assert.Empty(await server.KeysAsync());
     }
 
     [Theory]
@@ -282,57 +451,11 @@ public sealed class UnackedPopTests
         }
         else
         {
-            await time.FireAsync(WaitTimes.PopHold);
+            await WorkThroughHoldAsync(server, time);
         }
 
         await WaitUntilPopsResolvedAsync(server, time);
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
-    }
-
-    [Theory]
-    [InlineData("succeeds", "[]")]
-    [InlineData("fails", "[a]")]
-    [InlineData("is abandoned", "[a]")]
-    public async Task The_hold_does_not_count_the_time_in_which_a_write_of_the_group_waits(string write, string left)
-    {
-        var time = new TestTime();
-        var mayEnd = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using RedisTestServer server = await StartForWorkersAsync(time, mayEnd.Task);
-        using Wire popping = await server.ConnectAsync();
-        using Wire other = await server.ConnectAsync();
-        await popping.SendAsync("RPUSH k a", "BLPOP k 0");
-        await WaitUntilHeldAsync(time);
-
-        await other.WriteAsync(Wire.Encode(write == "fails" ? "INCR fails" : "INCR waits"));
-        ClientGroup group = server.RedisServices.Sessions.Values.First().Group;
-        while (group.WaitedTime < WaitTimes.PopHold)
-        {
-            TimeSpan before = group.WaitedTime;
-            time.Advance(WaitTimes.CheckPeriod);
-            await Eventually.TrueAsync(() =>
-            {
-                time.FireAll(WaitTimes.CheckPeriod);
-                return group.WaitedTime > before;
-            });
-        }
-
-        time.FireAll(WaitTimes.PopHold);
-        await WaitUntilHeldAsync(time);
-        if (write == "is abandoned")
-        {
-            // The write counts as abandoned only if it still waits when the server handles the close.
-            other.Dispose();
-            await Eventually.TrueAsync(() => group.LastFailure.Age(time) < TimeSpan.MaxValue);
-            Assert.False(group.AbandonedWrites.IsCompleted);
-        }
-
-        mayEnd.SetResult();
-        await (write == "is abandoned" ? group.AbandonedWrites : other.ReadAsync());
-        popping.Dispose();
-
-        await WaitUntilPopsResolvedAsync(server, time);
-        using Wire reader = await server.ConnectAsync();
-        Assert.Equal(left, await reader.AskAsync("LRANGE k 0 -1"));
     }
 
     [Fact]
@@ -387,6 +510,30 @@ public sealed class UnackedPopTests
         Assert.Equal("*1 $1 b", left.Value![0].Results[0].Text());
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(30)]
+    public async Task A_process_that_stops_acknowledges_a_running_job_when_that_is_four_seconds_old(int age)
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await StartForWorkersAsync(time);
+        using Wire worker = await server.ConnectAsync();
+        await worker.SendAsync("RPUSH k a", "BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+        await WorkAsync(server, time, TimeSpan.FromSeconds(age));
+
+        server.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+        if (age == 0)
+        {
+            await WorkAsync(server, time, TimeSpan.FromSeconds(3.8));
+            Assert.Single(await server.UnackedPopsAsync());
+            time.AdvanceAndFire(StallMonitor.Period);
+        }
+
+        await WaitUntilClosingAsync(server, time);
+        Assert.Empty(await server.KeysAsync());
+    }
+
     [Fact]
     public async Task A_job_returns_if_its_connection_closes_while_the_process_stops()
     {
@@ -399,12 +546,7 @@ public sealed class UnackedPopTests
         server.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
         worker.Dispose();
 
-        await WaitUntilPopsResolvedAsync(server, time);
-        await Eventually.TrueAsync(() =>
-        {
-            time.FireAll(Tick);
-            return server.RedisServices.Cluster.Stopping.IsCancellationRequested;
-        });
+        await WaitUntilClosingAsync(server, time);
         Assert.Equal(["k"], await server.KeysAsync());
     }
 
@@ -450,7 +592,10 @@ public sealed class UnackedPopTests
                     await WaitUntilHeldAsync(time);
                     break;
                 case "work":
-                    await time.FireAsync(WaitTimes.PopHold);
+                    Idle(time, WaitTimes.PopLookBack);
+                    time.FireAll(WaitTimes.PopHoldAtStop);
+                    await Eventually.TrueAsync(() => time.HasTimer(RestOfHold));
+                    time.FireAll(RestOfHold);
                     await WaitUntilPopsResolvedAsync(server, time);
                     break;
                 case "disconnect":
@@ -462,7 +607,7 @@ public sealed class UnackedPopTests
                     time.Advance(Tick);
                     break;
                 case "idle":
-                    time.Advance(2 * WaitTimes.PopHold);
+                    Idle(time, 2 * WaitTimes.PopLookBack);
                     break;
                 default:
                     worker.Dispose();
@@ -485,7 +630,7 @@ public sealed class UnackedPopTests
         await worker.AskAsync("BLPOP k 0");
         await Eventually.TrueAsync(() => time.HasTimer(Tick));
 
-        time.Advance(2 * WaitTimes.PopHold);
+        time.Advance(TimeSpan.FromSeconds(1));
         worker.Dispose();
 
         await WaitUntilPopsResolvedAsync(server, time);
@@ -497,25 +642,9 @@ public sealed class UnackedPopTests
     {
         const int Jobs = 200;
         string job = new('x', 200_000);
-        int extended = 0;
         var time = new TestTime();
-        await using RedisTestServer server = await RedisTestServer.StartAsync(
-            portTime: time,
-            nodeTime: _nodeTime,
-            store: node => new SlowStore(node)
-            {
-                OnWrite = async request =>
-                {
-                    WriteResult result = await node.WriteAsync(request);
-                    if (request.Pipelines is [[ExtendAckDeadline, ..], ..])
-                    {
-                        Interlocked.Add(ref extended, result.Pipelines?[0].Results.Length ?? 0);
-                    }
-
-                    return result;
-                },
-            }
-        );
+        var writes = new ObservedWrites();
+        await using RedisTestServer server = await StartForWorkersAsync(time, writes);
         using Wire producer = await server.ConnectAsync();
         Wire[] workers = await Task.WhenAll(Enumerable.Range(0, Jobs).Select(BeginPopAsync));
 
@@ -529,7 +658,7 @@ public sealed class UnackedPopTests
         {
             time.FireAll(Tick);
             time.FireAll(WaitTimes.RetryPause); // on a busy machine, the node can time out
-            return Volatile.Read(ref extended) >= Jobs;
+            return writes.Extensions >= Jobs;
         });
         _nodeTime.Advance(TimeSpan.FromSeconds(7));
         time.Advance(TimeSpan.FromSeconds(7));
@@ -596,15 +725,8 @@ public sealed class UnackedPopTests
         }
 
         string[] replies = await tenant.SendAsync($"AUTH {token}", "SELECT 1", "FLUSHDB");
-        time.Advance(WaitTimes.PopHold);
-        await Eventually.TrueAsync(async () =>
-        {
-            time.FireAll(Tick);
-            time.FireAll(WaitTimes.PopHold);
-            return await server.UnackedPopsAsync() is [];
-        });
+        await WorkThroughHoldAsync(server, time);
 
-        await WaitUntilPopsResolvedAsync(server, time);
         Array.ForEach(workers, static worker => worker.Dispose());
         Assert.StartsWith("-LOADING ", replies[^1], StringComparison.Ordinal);
         Assert.Equal(returned, (await server.KeysAsync()).Length);
@@ -683,6 +805,12 @@ public sealed class UnackedPopTests
         lost.LetFencePass();
 
         Assert.Equal(reply, (await reading)?.Split(" the ")[0]);
+        if (reply is ['[', ..])
+        {
+            // A close would return the job, because the lost write has made the clock jump, as a stall does.
+            await worker.AskAsync("BLPOP empty 0.001");
+        }
+
         worker.Dispose();
         await server.Node.WriteAsync(lost.Request!); // arrives late
         await Eventually.TrueAsync(async () => await server.UnackedPopsAsync() is []);
@@ -690,34 +818,80 @@ public sealed class UnackedPopTests
         Assert.Equal(left, await client.AskAsync("LRANGE k 0 -1"));
     }
 
-    // Writes of "waits" and of "fails" wait for a task. The latter then have an unknown outcome.
-    private Task<RedisTestServer> StartForWorkersAsync(TestTime time, Task? mayEnd = null) =>
-        RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: node => new SlowStore(node)
-        {
-            OnWrite = async request =>
-            {
-                List<string> keys = request.ListKeys();
-                await (keys is ["waits" or "fails"] ? mayEnd ?? Task.CompletedTask : Task.CompletedTask);
-                if (keys is not ["fails"])
-                {
-                    return await node.WriteAsync(request);
-                }
+    private Task<RedisTestServer> StartForWorkersAsync(TestTime time, ObservedWrites? writes = null) =>
+        RedisTestServer.StartAsync(portTime: time, nodeTime: _nodeTime, store: (writes ?? new()).StoreOf);
 
-                return request.IsRepeat
-                    ? SlowStore.Unknown with
-                    {
-                        Outcome = WriteOutcome.PositionExpired,
-                    }
-                    : SlowStore.Unknown;
-            },
+    private async Task<RedisTestServer> StartAtQuotaAsync(TestTime time, string push)
+    {
+        RedisTestServer server = await RedisTestServer.StartAsync(
+            settings: static usual => usual with { DataMaxBytes = 100_000 },
+            portTime: time,
+            nodeTime: _nodeTime
+        );
+        await server.RunElsewhereAsync(push);
+        await server.RunElsewhereAsync($"SET cache {new string('x', 100_000)}");
+        return server;
+    }
+
+    // Lets time pass without a stall, while another connection sends quick commands.
+    private static async Task WorkAsync(RedisTestServer server, TestTime time, TimeSpan duration)
+    {
+        using Wire other = await server.ConnectAsync();
+        for (TimeSpan passed = TimeSpan.Zero; passed < duration; passed += StallMonitor.Period)
+        {
+            time.AdvanceAndFire(StallMonitor.Period);
+            await other.AskAsync("DEL nothing");
+        }
+    }
+
+    private static Task WorkUntilAsync(RedisTestServer server, TestTime time, Func<bool> condition) =>
+        Eventually.TrueAsync(async () =>
+        {
+            await WorkAsync(server, time, StallMonitor.Period);
+            return condition();
         });
+
+    private static async Task WorkThroughHoldAsync(RedisTestServer server, TestTime time)
+    {
+        await WorkAsync(server, time, WaitTimes.PopHold);
+        await WorkUntilAsync(server, time, () => AreAllDecided(server));
+    }
+
+    // Lets time pass without a stall. No other timer fires, so a poll that hangs does not time out.
+    private static void Idle(TestTime time, TimeSpan duration)
+    {
+        for (TimeSpan passed = TimeSpan.Zero; passed < duration; passed += StallMonitor.Period)
+        {
+            time.Advance(StallMonitor.Period);
+            time.FireAll(StallMonitor.Period);
+        }
+    }
+
+    private static async Task LeaveDelayedWriteAsync(
+        RedisTestServer server,
+        TestTime time,
+        Wire client,
+        ObservedWrites writes
+    )
+    {
+        ClientGroup group = server.RedisServices.Sessions.Values.First().Group;
+        await client.WriteAsync(Wire.Encode("INCR waits"));
+        await Eventually.TrueAsync(() => writes.HasWaitingWrite);
+        Idle(time, WaitTimes.Delayed);
+        client.Dispose();
+
+        // The write counts as abandoned only if it still waits when the server handles the close.
+        await Eventually.TrueAsync(() => group.LastFailure.Age(time) < TimeSpan.MaxValue);
+        writes.MayEnd.SetResult();
+        await group.AbandonedWrites;
+    }
 
     // Waits until the client's machine has acknowledged the reply, and the node holds the pop.
     private static Task WaitUntilHeldAsync(TestTime time) =>
         Eventually.TrueAsync(() =>
         {
             time.FireAll(Tick);
-            return time.HasTimer(WaitTimes.PopHold);
+            return time.HasTimer(WaitTimes.PopHoldAtStop);
         });
 
     private static Task WaitUntilPopsResolvedAsync(RedisTestServer server, TestTime time) =>
@@ -727,7 +901,59 @@ public sealed class UnackedPopTests
             time.FireAll(WaitTimes.RetryPause);
 
             // A stop waits for the last pops, and their timers fire only here.
-            return await server.UnackedPopsAsync() is []
-                && server.RedisServices.Sessions.Values.All(static session => session.LastPopAck.IsCompleted);
+            return await server.UnackedPopsAsync() is [] && AreAllDecided(server);
         });
+
+    private static async Task WaitUntilClosingAsync(RedisTestServer server, TestTime time)
+    {
+        await WaitUntilPopsResolvedAsync(server, time);
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return server.RedisServices.Cluster.Stopping.IsCancellationRequested;
+        });
+    }
+
+    private static bool AreAllDecided(RedisTestServer server) =>
+        server.RedisServices.Sessions.Values.All(static session => session.LastPopAck.IsCompleted);
+
+    // A write of the key "waits" waits for MayEnd. A write of the key "fails" has an unknown outcome.
+    private sealed class ObservedWrites
+    {
+        private int _extensions;
+        private volatile bool _hasWaitingWrite;
+
+        public TaskCompletionSource MayEnd { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public bool HasWaitingWrite => _hasWaitingWrite;
+
+        /// <summary>The number of deadlines that the node has postponed.</summary>
+        public int Extensions => Volatile.Read(ref _extensions);
+
+        public SlowStore StoreOf(Node node) => new(node) { OnWrite = request => WriteAsync(node, request) };
+
+        private async Task<WriteResult> WriteAsync(Node node, CommandRequest request)
+        {
+            List<string> keys = request.ListKeys();
+            if (keys.Contains("fails"))
+            {
+                WriteOutcome outcome = request.IsRepeat ? WriteOutcome.PositionExpired : WriteOutcome.Unknown;
+                return SlowStore.Unknown with { Outcome = outcome };
+            }
+
+            if (keys.Contains("waits"))
+            {
+                _hasWaitingWrite = true;
+                await MayEnd.Task;
+            }
+
+            WriteResult result = await node.WriteAsync(request);
+            foreach ((Command[] pipeline, PipelineResult done) in request.Pipelines.Zip(result.Pipelines ?? []))
+            {
+                Interlocked.Add(ref _extensions, pipeline[0] is ExtendAckDeadline ? done.Results.Length : 0);
+            }
+
+            return result;
+        }
+    }
 }

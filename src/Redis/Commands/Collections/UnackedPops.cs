@@ -31,7 +31,7 @@ internal static class UnackedPops
     /// </summary>
     public static long Add(CommandContext context, string key, Collection collection, Side side, long count)
     {
-        if (context.Command.AttemptId is not { } id)
+        if (context.Command is not { AttemptId: { } id, SkipsAck: false })
         {
             return count;
         }

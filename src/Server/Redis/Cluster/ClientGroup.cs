@@ -13,8 +13,6 @@ internal sealed class ClientGroup
     private readonly Lock _lock = new();
     private volatile string[] _masterNames = []; // written under _lock
     private volatile Task _abandonedWrites = Task.CompletedTask; // written under _lock
-    private long? _waitedAt; // the timestamp of the last call of OnWaiting; guarded by _lock
-    private TimeSpan _waitedTime; // guarded by _lock
 
     /// <summary>
     /// The last failure that a client has seen: LOADING, UNKNOWN, a connection that this process has closed, or a
@@ -23,42 +21,19 @@ internal sealed class ClientGroup
     public LastOccurrence LastFailure { get; } = new();
 
     /// <summary>
-    /// The last connection that was killed, or closed because it read too slowly. That happens in a healthy cluster
-    /// too, and the connection often belongs to another program.
+    /// The last command that was refused at a limit, as with OOM, or the last connection that was killed, or closed
+    /// because it read too slowly. That happens in a healthy cluster too, and often concerns another program.
     /// </summary>
     public LastOccurrence LastDrop { get; } = new();
 
     /// <summary>Completes when no write of a closed connection can take effect any more.</summary>
     public Task AbandonedWrites => _abandonedWrites;
 
-    /// <summary>The approximate time so far in which some command has waited for the cluster.</summary>
-    public TimeSpan WaitedTime
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _waitedTime;
-            }
-        }
-    }
-
     /// <summary>
     /// The latest master names for which the connections have asked Sentinel. Most clients ignore the events for other
     /// names.
     /// </summary>
     public string[] MasterNames => _masterNames;
-
-    /// <summary>Counts the last <see cref="WaitTimes.CheckPeriod"/> as time in which a command has waited.</summary>
-    public void OnWaiting(TimeProvider time)
-    {
-        lock (_lock)
-        {
-            TimeSpan uncounted = _waitedAt is { } last ? time.GetElapsedTime(last) : TimeSpan.MaxValue;
-            _waitedTime += uncounted < 2 * WaitTimes.CheckPeriod ? uncounted : WaitTimes.CheckPeriod;
-            _waitedAt = time.GetTimestamp();
-        }
-    }
 
     /// <summary>Adds to <see cref="AbandonedWrites"/>.</summary>
     public void AddAbandonedWrite(Task settled)

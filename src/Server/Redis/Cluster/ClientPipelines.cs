@@ -137,9 +137,8 @@ internal sealed class ClientPipelines(
         }
     }
 
-    public bool OnWaiting(bool isDelayed)
+    public bool HasGivenUp(bool isDelayed)
     {
-        client.Group.OnWaiting(cluster.Time);
         if (isDelayed && client.HasLeft())
         {
             Abandon();

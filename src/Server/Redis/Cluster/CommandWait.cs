@@ -9,7 +9,7 @@ internal interface IWaitingClient
     /// Called each <see cref="WaitTimes.CheckPeriod"/> of the wait. Returns true if the client has given up, which it
     /// may only if the command <paramref name="isDelayed"/>.
     /// </summary>
-    bool OnWaiting(bool isDelayed);
+    bool HasGivenUp(bool isDelayed);
 }
 
 /// <summary>
@@ -110,8 +110,8 @@ internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client,
         return true;
     }
 
-    /// <summary>Tells the client that its command waits. Returns true if it has given up.</summary>
-    public bool HasClientGivenUp() => client?.OnWaiting(isDelayed: Elapsed >= WaitTimes.Delayed) == true;
+    /// <summary>Returns true if the client has given up.</summary>
+    public bool HasClientGivenUp() => client?.HasGivenUp(isDelayed: Elapsed >= WaitTimes.Delayed) == true;
 
     private async ValueTask<bool> BeginLateAttemptAsync()
     {

@@ -41,7 +41,7 @@ internal sealed class PipelineRequest : IWaitingClient
     public CommandRequest ToRequest(IdempotencyToken? token, int maxValueBytes) =>
         new([.. _pipelines], token, maxValueBytes, ExpectedCost, IsLarge: IsLarge, TurnId: TurnId);
 
-    public bool OnWaiting(bool isDelayed)
+    public bool HasGivenUp(bool isDelayed)
     {
         bool isAbandoned = false;
         foreach (CommandWait wait in _waits)

@@ -14,6 +14,8 @@ internal sealed class PopAcknowledger
 {
     private const int MaxPerPipeline = 400; // so that the pipeline fits into a coalesced request
 
+    private static readonly TimeSpan MaxStopTime = WaitTimes.PopHoldAtStop + TimeSpan.FromSeconds(1);
+
     private readonly ClusterCalls _cluster;
     private readonly WriteSender _sender;
     private readonly Guid _processId;
@@ -27,10 +29,10 @@ internal sealed class PopAcknowledger
     private readonly ConcurrentQueue<Command> _extensions = new();
     private long _lastAttempt; // interlocked
     private int _undecided; // pops; interlocked
-    private volatile bool _isStopping;
 
-    public PopAcknowledger(ClusterCalls cluster, WriteSender sender, Guid processId)
+    public PopAcknowledger(ClusterCalls cluster, WriteSender sender, Guid processId, CancellationToken stopping)
     {
+        Stopping = stopping;
         _cluster = cluster;
         _sender = sender;
         _processId = processId;
@@ -38,8 +40,8 @@ internal sealed class PopAcknowledger
         _sendingExtensions = new SingleFlight<bool>(() => SendAsync(_extensions));
     }
 
-    /// <summary>True if the process stops, so that no further pop may begin.</summary>
-    public bool IsStopping => _isStopping;
+    /// <summary>Cancelled when the process begins to stop. No further pop may begin then.</summary>
+    public CancellationToken Stopping { get; }
 
     /// <summary>
     /// Waits until the pops so far are decided, but not for much longer than their hold. Call it before the process
@@ -47,9 +49,8 @@ internal sealed class PopAcknowledger
     /// </summary>
     public async Task StopAsync()
     {
-        _isStopping = true;
         long began = _cluster.Time.GetTimestamp();
-        while (Volatile.Read(ref _undecided) > 0 && _cluster.Time.GetElapsedTime(began) < WaitTimes.PopHoldWithPause)
+        while (Volatile.Read(ref _undecided) > 0 && _cluster.Time.GetElapsedTime(began) < MaxStopTime)
         {
             await Task.Delay(WaitTimes.PopCheckPeriod, _cluster.Time);
         }

@@ -44,14 +44,19 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// </summary>
     public static readonly TimeSpan ScriptRepeat = TimeSpan.FromSeconds(10);
 
-    /// <summary>The time for which a failure returns the elements of a blocking pop.</summary>
-    public static readonly TimeSpan PopHold = TimeSpan.FromSeconds(4);
+    /// <summary>
+    /// The longest hold of a blocking pop. Celery can leave a reply unread for half a minute, while it runs its timers.
+    /// </summary>
+    public static readonly TimeSpan PopHold = TimeSpan.FromSeconds(60);
+
+    /// <summary>The hold in a process that stops. A longer one would repeat the running jobs at each upgrade.</summary>
+    public static readonly TimeSpan PopHoldAtStop = TimeSpan.FromSeconds(4);
+
+    /// <summary>A failure this long before the reply of a pop still counts, because its client can notice it late.</summary>
+    public static readonly TimeSpan PopLookBack = TimeSpan.FromSeconds(4);
 
     /// <summary>The period of the checks whether a pop's reply has arrived, and of the requests with acks.</summary>
     public static readonly TimeSpan PopCheckPeriod = TimeSpan.FromMilliseconds(25);
-
-    /// <summary>If a wait for <see cref="PopHold"/> has taken this long, the process was paused.</summary>
-    public static readonly TimeSpan PopHoldWithPause = PopHold + TimeSpan.FromSeconds(1);
 
     /// <summary>The deadline of a pop that is still held is postponed this often.</summary>
     public static readonly TimeSpan PopExtension = DeferredTask.AckTime / 2;

@@ -35,6 +35,8 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
 
     private TimeProvider Time => Services.Cluster.Time;
 
+    private bool NeedsAck => spec.NeedsAck && Services.RequeuesPops;
+
     // The outcome is known if nothing was done. With an unacked pop, an unknown outcome can be undone.
     private bool MayTryAgain => _result is null && (_failure is null or { IsNothingDone: true } || _popId is not null);
 
@@ -105,7 +107,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             do
             {
                 waiter.BeginAttempt();
-                bool mayPop = !spec.NeedsAck || !Services.Pops.IsStopping;
+                bool mayPop = !NeedsAck || !Services.Pops.Stopping.IsCancellationRequested;
                 if (mayPop && (_popId is null || await TryUndoAsync(_popId)))
                 {
                     command = await AttemptAsync(command);
@@ -123,11 +125,11 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     private async Task<ClientCommand> AttemptAsync(ClientCommand command)
     {
         string id = Services.Pops.NewId(session.Settings.Database);
-        PipelineOutcome outcome = await SendAsync(command with { AttemptId = id });
+        PipelineOutcome outcome = await SendAsync(command with { AttemptId = id, SkipsAck = !NeedsAck });
         _failure = outcome.Failure;
         if (outcome.Result is null)
         {
-            _popId = spec.NeedsAck && _failure!.IsUnknown ? id : null;
+            _popId = NeedsAck && _failure!.IsUnknown ? id : null;
             return command;
         }
 
@@ -139,7 +141,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         }
 
         _result = result;
-        _popId = spec.NeedsAck && result.Status == CommandStatus.Ok ? id : null;
+        _popId = NeedsAck && result.Status == CommandStatus.Ok ? id : null;
         return command;
     }
 

@@ -47,7 +47,7 @@ internal sealed class RedisServices
         Cluster = new ClusterCalls(store, times, time, logger, _closing.Token);
         Writes = new WriteSender(Cluster, random, maxValueBytes);
         Queries = new QuerySender(Cluster, maxValueBytes);
-        Pops = new PopAcknowledger(Cluster, Writes, processId: RandomIds.Create(random));
+        Pops = new PopAcknowledger(Cluster, Writes, processId: RandomIds.Create(random), stopping);
         Waiters = new Waiters(time);
         MessageRouter = new MessageRouter(Cluster, Pushes, random);
         SubscriberCounts = new ConcurrencyLimiter(limit: 1, maxWaiting: int.MaxValue, times.MaxWait, time);
@@ -91,6 +91,9 @@ internal sealed class RedisServices
 
     /// <summary>True if clients may delete all keys of database 0.</summary>
     public bool AllowsFlush { get; init; }
+
+    /// <summary>False if the elements of blocking pops never return, as in Redis.</summary>
+    public bool RequeuesPops { get; init; } = true;
 
     /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);

@@ -145,6 +145,16 @@ internal sealed class Session : IPipelineClient
         Group.LastFailure.Record(Services.Cluster.Time);
     }
 
+    /// <summary>Records an error reply as a <see cref="ClientGroup.LastDrop"/>, if a limit is its cause.</summary>
+    public void OnError(string text)
+    {
+        // The error of a transaction or a script has OOM in the middle of its text.
+        if (text.Contains("OOM ", StringComparison.Ordinal) || text == Failure.MaxClients)
+        {
+            Group.LastDrop.Record(Services.Cluster.Time);
+        }
+    }
+
     /// <summary>Closes the connection soon. Thread-safe.</summary>
     public void Disconnect()
     {

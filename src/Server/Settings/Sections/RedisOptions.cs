@@ -36,6 +36,12 @@ public sealed record RedisOptions
     public bool AllowFlush { get; set; }
 
     /// <summary>
+    /// If true, the element of a blocking pop returns to its key after a failure. If false, the pops of this process's
+    /// clients never return, as in Redis. A semaphore needs that, but a job queue can then lose jobs.
+    /// </summary>
+    public bool RequeuePops { get; set; } = true;
+
+    /// <summary>
     /// The time for which commands wait if no primary answers. Afterwards they fail at once, until a primary is back.
     /// </summary>
     [Range(typeof(Duration), "00:00:03", "00:00:30")]

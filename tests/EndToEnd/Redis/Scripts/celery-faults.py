@@ -1,10 +1,12 @@
 """A producer or a worker of Celery, for JobLossTests and JobLoad. Arguments: see JobLossTests."""
+import functools
 import itertools
 import os
 import sys
 import time
 
 from celery import Celery
+from kombu.transport.redis import QoS
 
 role, host, port, jobs, per_second = sys.argv[1:]
 app = Celery("faults", broker=f"redis://{host}:{port}")
@@ -14,6 +16,10 @@ app = Celery("faults", broker=f"redis://{host}:{port}")
 own_node_fails = "OWN_NODE_FAILS" in os.environ
 if own_node_fails:
     app.conf.broker_transport_options = {"visibility_timeout": 20, "unacked_mutex_expire": 10}
+
+# A worker looks for such tasks every 100 s. With this variable, it does so every 10 s.
+if "RESTORES_OFTEN" in os.environ:
+    QoS.restore_visible = functools.partialmethod(QoS.restore_visible, interval=1)
 
 
 def append(name, line):

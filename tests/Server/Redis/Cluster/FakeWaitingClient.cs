@@ -10,7 +10,7 @@ internal sealed class FakeWaitingClient(RedisServices services) : IWaitingClient
 {
     public bool HasLeft { get; set; }
 
-    public bool OnWaiting(bool isDelayed) => isDelayed && HasLeft;
+    public bool HasGivenUp(bool isDelayed) => isDelayed && HasLeft;
 
     public Task<PipelineOutcome> WriteAsync(string[] commands, TimeSpan expectedCost = default, bool isLarge = false) =>
         services

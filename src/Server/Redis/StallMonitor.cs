@@ -1,0 +1,39 @@
+using Diststore.Server.Redis.Cluster;
+using Diststore.Server.Redis.Sessions;
+
+namespace Diststore.Server.Redis;
+
+/// <summary>Notices that this process has not run for a second or longer, as in a paused machine. Thread-safe.</summary>
+internal sealed class StallMonitor : IDisposable
+{
+    /// <summary>The period of the checks. A stall that is up to this much shorter than a second can count too.</summary>
+    public static readonly TimeSpan Period = TimeSpan.FromMilliseconds(200);
+
+    private static readonly TimeSpan MinStall = TimeSpan.FromSeconds(1);
+
+    private readonly LastOccurrence _lastCheck = new();
+    private readonly LastOccurrence _lastStall = new();
+    private readonly TimeProvider _time;
+    private readonly ITimer _timer;
+
+    public StallMonitor(RedisServices services)
+    {
+        _time = services.Cluster.Time;
+        _lastCheck.Record(_time);
+        _timer = _time.CreateTimer(_ => Check(), state: null, Period, Period);
+    }
+
+    /// <summary>Returns the end of the last stall. It checks first, because the caller can wake before the timer.</summary>
+    public LastOccurrence Check()
+    {
+        if (_lastCheck.Age(_time) >= MinStall)
+        {
+            _lastStall.Record(_time);
+        }
+
+        _lastCheck.Record(_time);
+        return _lastStall;
+    }
+
+    public void Dispose() => _timer.Dispose();
+}
