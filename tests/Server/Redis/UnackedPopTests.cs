@@ -244,9 +244,8 @@ public sealed class UnackedPopTests
                 break;
         }
 
-        // The process extends only the pops that it still holds. Its next extension is the last thing that it does.
-        int extensions = writes.Extensions;
-        await WorkUntilAsync(server, time, () => writes.Extensions > extensions);
+        // The process extends only the pops that it still holds. Its clock stops for good at the second extension.
+        await WorkUntilAsync(server, time, () => writes.Extensions >= 2);
         await nodeTime.AdvanceUntilAsync(async () => await server.UnackedPopsAsync() is []);
         Assert.Contains("k", await server.KeysAsync());
     }
