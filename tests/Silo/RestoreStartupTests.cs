@@ -83,6 +83,37 @@ public sealed class RestoreStartupTests : IDisposable
         Assert.Equal(_restored, (await _views.ReadAsync()).View);
     }
 
+    [SkippableFact]
+    public async Task The_files_of_a_restore_and_their_deletion_survive_a_power_cut()
+    {
+        string[] calls = await FileCalls.RecordAsync(_data.Path, () =>
+        {
+            RestoreStartup.MarkAsEmptied(_settings);
+            RestoreStartup.SaveFirstView(_restored, _settings, _time);
+        });
+
+        FileCalls.AssertContains(calls, "mkdir voter", "fsync .");
+        FileCalls.AssertContains(calls, "create voter/emptied", "fsync voter/emptied", "fsync voter");
+        FileCalls.AssertContains(calls, "rename * voter/first-view.json", "fsync voter");
+
+        // With the file of another store, the start does not wait, and so stays on the traced thread.
+        File.Delete(Path.Combine(_settings.VoterPath, "emptied"));
+        var startup = new RestoreStartup(_metadata, _settings, _time);
+        calls = await FileCalls.RecordAsync(_data.Path, () =>
+            Assert.True(startup.RunAsync(Guid.NewGuid(), null!, null!, CancellationToken.None).IsCompletedSuccessfully)
+        );
+
+        Assert.Equal(["unlink voter/first-view.json", "fsync voter"], calls);
+    }
+
+    [SkippableFact]
+    public async Task The_folder_of_a_new_voter_survives_a_power_cut()
+    {
+        string[] calls = await FileCalls.RecordAsync(_data.Path, () => VoterFolder.Open(_settings.VoterPath).Dispose());
+
+        Assert.Equal(["mkdir voter", "fsync .", "create voter/voter.0", "create voter/voter.1", "fsync voter"], calls);
+    }
+
     public void Dispose() => _data.Dispose();
 
     private static MasterView ViewOf(string name) =>

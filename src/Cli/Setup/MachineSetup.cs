@@ -1,6 +1,7 @@
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 using Diststore.Cli.Transfer;
+using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Setup;
 
@@ -173,7 +174,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         await folder.WriteSecretAsync(folder.TokensPath, file.Tokens);
         if (file.AdminToken is null)
         {
-            File.Delete(folder.AdminTokenPath);
+            DurableFiles.Delete(folder.AdminTokenPath);
         }
         else
         {

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
+using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Setup;
 
@@ -110,13 +111,9 @@ internal sealed class SettingsFolder(string? path)
             Access = FileAccess.Write,
             Share = FileShare.None,
         };
-        if (OperatingSystem.IsWindows())
+        DurableFiles.CreateFolder(SecretsPath, ForOwner | UnixFileMode.UserExecute);
+        if (!OperatingSystem.IsWindows())
         {
-            Directory.CreateDirectory(SecretsPath);
-        }
-        else
-        {
-            Directory.CreateDirectory(SecretsPath, ForOwner | UnixFileMode.UserExecute);
             options.UnixCreateMode = ForOwner;
         }
 

@@ -1,4 +1,5 @@
 using Diststore.Cli.Invocation;
+using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Transfer;
 
@@ -54,7 +55,7 @@ internal sealed class AtomicFile : IAsyncDisposable
     public void Complete(bool overwrite)
     {
         Content.Flush(flushToDisk: true);
-        File.Move(Content.Name, _path, overwrite);
+        DurableFiles.Move(Content.Name, _path, overwrite);
     }
 
     /// <summary>Closes the file, and deletes it if it is incomplete.</summary>

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Storage.Files;
 
 namespace Diststore.Client;
 
@@ -11,20 +12,8 @@ internal static partial class LastKnownValues
     /// <summary>Replaces the file in one step.</summary>
     public static void Write(string path, IDictionary<string, string?> values)
     {
-        string partialPath = path + ".partial";
-        var options = new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-
-        using (var file = new FileStream(partialPath, options))
-        {
-            JsonSerializer.Serialize(file, new(values), ValuesContext.Default.DictionaryStringString);
-            file.Flush(flushToDisk: true);
-        }
-
-        File.Move(partialPath, path, overwrite: true);
+        byte[] json = JsonSerializer.SerializeToUtf8Bytes(new(values), ValuesContext.Default.DictionaryStringString);
+        DurableFiles.WriteAtomically(path + ".partial", path, json);
     }
 
     /// <summary>Returns the values, or none if there is no file yet.</summary>

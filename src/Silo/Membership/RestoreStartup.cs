@@ -62,7 +62,7 @@ internal sealed partial class RestoreStartup(MetadataClient metadata, SiloSettin
     /// cluster, report its masters as lost, and fail as soon as the restored node has replaced the view.
     /// </summary>
     public static void MarkAsEmptied(SiloSettings settings) =>
-        WriteAsOwner(settings, EmptiedFileName, static file => File.WriteAllBytes(file, []));
+        WriteAsOwner(settings, EmptiedFileName, static file => DurableFiles.Write(file, []));
 
     /// <summary>Acts on the file that a restore has left, and deletes it. Does nothing without such a file.</summary>
     /// <param name="storeId">The id of this node's store.</param>
@@ -107,15 +107,15 @@ internal sealed partial class RestoreStartup(MetadataClient metadata, SiloSettin
             await WaitForMasterAsync(onWaiting, stop);
         }
 
-        File.Delete(file);
-        File.Delete(emptiedFile);
+        DurableFiles.Delete(file);
+        DurableFiles.Delete(emptiedFile);
     }
 
     // The file must belong to the node's user, even if root runs the command.
     private static void WriteAsOwner(SiloSettings settings, string fileName, Action<string> write) =>
         OwnerImpersonation.Run(settings.DataPath, () =>
         {
-            Directory.CreateDirectory(settings.VoterPath);
+            DurableFiles.CreateFolder(settings.VoterPath);
             write(Path.Combine(settings.VoterPath, fileName));
             return true; // Run needs a result
         });
@@ -200,13 +200,8 @@ internal sealed partial class RestoreStartup(MetadataClient metadata, SiloSettin
     // Replaces the file atomically. Otherwise a power loss could leave a partial file, and the node could not start.
     private static void Write(string file, FirstView restore)
     {
-        using (FileStream next = File.Create(file + ".new"))
-        {
-            JsonSerializer.Serialize(next, restore, FirstViewJson.Default.FirstView);
-            next.Flush(flushToDisk: true);
-        }
-
-        File.Move(file + ".new", file, overwrite: true);
+        byte[] json = JsonSerializer.SerializeToUtf8Bytes(restore, FirstViewJson.Default.FirstView);
+        DurableFiles.WriteAtomically(file + ".new", file, json);
     }
 
     private static FirstView Read(string file) =>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using Diststore.Core.Paxos;
+using Diststore.Storage.Files;
 using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Silo.Voters;
@@ -37,7 +38,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     /// </exception>
     public static VoterFolder Open(string path)
     {
-        Directory.CreateDirectory(path);
+        DurableFiles.CreateFolder(path);
         var files = new List<SafeFileHandle>();
         try
         {
@@ -47,6 +48,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
                 files.Add(File.OpenHandle(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
             }
 
+            DurableFiles.FsyncFolder(path);
             FileContent[] contents = [.. files.Select(Read)];
 
             // A file without an intact state counts as the older one.

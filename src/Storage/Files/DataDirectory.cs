@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.IO.Enumeration;
 using System.Runtime.Versioning;
+using System.Text;
 using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Storage.Files;
@@ -194,13 +195,9 @@ public sealed class DataDirectory : IDisposable
         bool isExposed = false;
         try
         {
-            if (OperatingSystem.IsWindows())
+            DurableFiles.CreateFolder(path, OwnerOnly);
+            if (!OperatingSystem.IsWindows())
             {
-                Directory.CreateDirectory(path);
-            }
-            else
-            {
-                Directory.CreateDirectory(path, OwnerOnly);
                 if (OperatingSystem.IsLinux() && Environment.IsPrivilegedProcess)
                 {
                     _ = OwnerImpersonation.OwnerOf(path); // rejects links of other users
@@ -278,6 +275,8 @@ public sealed class DataDirectory : IDisposable
         {
             File.Delete(file);
         }
+
+        DurableFiles.FsyncFolder(_path);
     }
 
     /// <summary>Records damage, so that later processes refuse to open the store.</summary>
@@ -285,7 +284,8 @@ public sealed class DataDirectory : IDisposable
     {
         try
         {
-            File.WriteAllText(Path.Combine(_path, DamageName), description + Environment.NewLine);
+            byte[] line = Encoding.UTF8.GetBytes(description + Environment.NewLine);
+            DurableFiles.Write(Path.Combine(_path, DamageName), line);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -384,6 +384,7 @@ public sealed class DataDirectory : IDisposable
         RandomAccess.Write(_watermarkFile, bytes, 0);
         RecordManifestLength();
         RandomAccess.FlushToDisk(_watermarkFile);
+        DurableFiles.FsyncFolder(_path);
     }
 
     /// <summary>

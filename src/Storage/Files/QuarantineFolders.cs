@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 
 namespace Diststore.Storage.Files;
 
@@ -20,6 +21,7 @@ public sealed class QuarantineFolders(string dataPath)
 
     private const string MarkerPrefix = "diststore.quarantine-"; // followed by the name of the quarantined store
     private const string DescriptionName = "quarantine.json";
+    private const string ReadyName = "ready";
 
     // The name ends in .dbtmp, like RocksDB's temporary files. So DataDirectory deletes or moves a leftover file of
     // this name together with the store's files.
@@ -30,7 +32,7 @@ public sealed class QuarantineFolders(string dataPath)
     /// <summary>The folder in which a repaired or restored store is written.</summary>
     public string RepairedPath => PathOf("repaired");
 
-    private string ReadyFile => Path.Combine(RepairedPath, "ready");
+    private string ReadyFile => Path.Combine(RepairedPath, ReadyName);
 
     /// <summary>The names of the quarantined stores, the oldest first.</summary>
     public IReadOnlyList<string> Names
@@ -67,11 +69,7 @@ public sealed class QuarantineFolders(string dataPath)
 
     /// <summary>Replaces the description of a quarantined store.</summary>
     public void WriteDescription(string name, string description) =>
-        WriteAtomically(
-            Path.Combine(PathOf(name), TemporaryName),
-            Path.Combine(PathOf(name), DescriptionName),
-            description
-        );
+        WriteAtomically(PathOf(name), DescriptionName, description);
 
     /// <summary>Marks the store in the data directory for quarantine, unless it is already marked.</summary>
     /// <param name="at">The time, which becomes the name of the quarantined store.</param>
@@ -90,24 +88,22 @@ public sealed class QuarantineFolders(string dataPath)
             name = $"{time}-{i}";
         }
 
-        WriteAtomically(
-            Path.Combine(dataPath, TemporaryName),
-            Path.Combine(dataPath, MarkerPrefix + name),
-            description
-        );
+        WriteAtomically(dataPath, MarkerPrefix + name, description);
     }
 
     /// <summary>
     /// Marks the store in <see cref="RepairedPath"/> as ready. The next <see cref="DataDirectory.Acquire"/> moves that
     /// store into the data directory, if the data directory has no store or one that is marked for quarantine.
     /// </summary>
-    public void MarkRepairedReady() => WriteAtomically(Path.Combine(RepairedPath, TemporaryName), ReadyFile, "");
+    public void MarkRepairedReady() => WriteAtomically(RepairedPath, ReadyName, "");
 
     /// <summary>Deletes the store in <see cref="RepairedPath"/>.</summary>
     public void DiscardRepaired()
     {
         if (Directory.Exists(RepairedPath))
         {
+            // This file goes first. Otherwise, after an interruption, MoveMarked could move the rest into the store.
+            DurableFiles.Delete(ReadyFile);
             Directory.Delete(RepairedPath, recursive: true);
         }
     }
@@ -171,7 +167,7 @@ public sealed class QuarantineFolders(string dataPath)
             bool wasInterrupted = !File.Exists(Path.Combine(RepairedPath, "CURRENT"));
             if (wasInterrupted || !listStoreFiles(dataPath).Any())
             {
-                MoveFiles(listStoreFiles(RepairedPath), dataPath);
+                MoveFiles(listStoreFiles(RepairedPath), RepairedPath, dataPath);
             }
         }
 
@@ -183,34 +179,38 @@ public sealed class QuarantineFolders(string dataPath)
         string name = Path.GetFileName(marker)[MarkerPrefix.Length..];
         string folder = PathOf(name);
         EnsureRoom();
-        Directory.CreateDirectory(folder);
-        MoveFiles(files, folder);
-        File.Move(marker, Path.Combine(folder, DescriptionName));
+        DurableFiles.CreateFolder(folder);
+        MoveFiles(files, dataPath, folder);
+        DurableFiles.Move(marker, Path.Combine(folder, DescriptionName), overwrite: false);
     }
 
-    private static void MoveFiles(IEnumerable<string> files, string folder)
+    // The move of CURRENT must reach the disk first, see MoveMarked. The other files can be thousands, so they share
+    // their fsyncs.
+    private static void MoveFiles(IEnumerable<string> files, string from, string to)
     {
         foreach (string file in files)
         {
-            File.Move(file, Path.Combine(folder, Path.GetFileName(file)), overwrite: true);
+            string name = Path.GetFileName(file);
+            if (name == "CURRENT")
+            {
+                DurableFiles.Move(file, Path.Combine(to, name), overwrite: true);
+            }
+            else
+            {
+                File.Move(file, Path.Combine(to, name), overwrite: true);
+            }
         }
+
+        DurableFiles.FsyncFolder(to);
+        DurableFiles.FsyncFolder(from);
     }
 
     private string? FindMarker() =>
         Directory.Exists(dataPath) ? Directory.EnumerateFiles(dataPath, MarkerPrefix + "*").FirstOrDefault() : null;
 
-    // Writes the text to `temporary`, and renames that to `file`. So `file` is never incomplete, even after a power
-    // loss.
-    private static void WriteAtomically(string temporary, string file, string text)
+    private static void WriteAtomically(string folder, string name, string text)
     {
-        using (var stream = new FileStream(temporary, FileMode.Create, FileAccess.Write))
-        {
-            using var writer = new StreamWriter(stream);
-            writer.Write(text);
-            writer.Flush();
-            stream.Flush(flushToDisk: true);
-        }
-
-        File.Move(temporary, file, overwrite: true);
+        string temporary = Path.Combine(folder, TemporaryName);
+        DurableFiles.WriteAtomically(temporary, Path.Combine(folder, name), Encoding.UTF8.GetBytes(text));
     }
 }

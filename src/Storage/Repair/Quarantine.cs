@@ -247,7 +247,8 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
         var firstMissingKeys = new List<string>();
         long missingCount = 0;
         string missingKeysPath = System.IO.Path.Combine(PathOf(damaged), RepairAttempt.MissingKeysFile);
-        await using StreamWriter file = File.CreateText(missingKeysPath);
+        await using FileStream stream = File.Open(missingKeysPath, FileMode.Create, FileAccess.Write, FileShare.Read);
+        await using var file = new StreamWriter(stream);
 
         void OnMissing(KeyVersion version)
         {
@@ -273,6 +274,10 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
             OnMissing,
             cancellationToken
         );
+
+        // The caller then writes the description, which fsyncs the folder.
+        await file.FlushAsync(cancellationToken);
+        stream.Flush(flushToDisk: true);
         return new RepairAttempt(repaired.IsComplete, missingCount, [.. firstMissingKeys], [.. source.Nodes]);
     }
 

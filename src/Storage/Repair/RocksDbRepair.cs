@@ -1,5 +1,7 @@
 using System.Globalization;
+using System.Text;
 using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
 
 namespace Diststore.Storage.Repair;
 
@@ -27,7 +29,7 @@ internal static class RocksDbRepair
             return false;
         }
 
-        File.WriteAllText(Path.Combine(path, "CURRENT"), manifest + "\n");
+        DurableFiles.Write(Path.Combine(path, "CURRENT"), Encoding.UTF8.GetBytes(manifest + "\n"));
         return true;
     }
 
@@ -75,6 +77,7 @@ internal static class RocksDbRepair
             nextFileNumber++;
         }
 
+        DurableFiles.FsyncFolder(path);
         Directory.Delete(temporaryFolder, recursive: true);
     }
 

@@ -1,0 +1,46 @@
+using Diststore.Cli.Setup;
+using Diststore.Cli.Transfer;
+using Diststore.Tests.Common;
+
+namespace Diststore.Client.Tests;
+
+/// <summary>The files of the command line and of the client survive a power cut.</summary>
+public sealed class FolderFsyncTests : IDisposable
+{
+    private readonly TempDirectory _folder = new();
+
+    public void Dispose() => _folder.Dispose();
+
+    [SkippableTheory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_backup_or_another_complete_file(bool overwrite)
+    {
+        await using var file = new AtomicFile(_folder["backup"]);
+
+        string[] calls = await FileCalls.RecordAsync(_folder.Path, () => file.Complete(overwrite));
+
+        FileCalls.AssertContains(calls, "fsync backup.*.partial", "* backup.*.partial backup");
+        Assert.Equal("fsync .", calls[^1]);
+    }
+
+    [SkippableFact]
+    public async Task A_new_folder_of_settings()
+    {
+        var settings = new SettingsFolder(_folder["etc"]);
+
+        string[] calls = await FileCalls.RecordAsync(_folder.Path, () => settings.Lock().Dispose());
+
+        FileCalls.AssertContains(calls, "mkdir etc", "mkdir etc/secrets", "fsync etc", "fsync .");
+    }
+
+    [SkippableFact]
+    public async Task The_last_known_values()
+    {
+        var values = new Dictionary<string, string?>();
+
+        string[] calls = await FileCalls.RecordAsync(_folder.Path, () => LastKnownValues.Write(_folder["a"], values));
+
+        Assert.Equal(["create a.partial", "fsync a.partial", "rename a.partial a", "fsync ."], calls);
+    }
+}
