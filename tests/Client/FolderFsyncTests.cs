@@ -24,6 +24,16 @@ public sealed class FolderFsyncTests : IDisposable
         Assert.Equal("fsync .", calls[^1]);
     }
 
+    [SkippableTheory]
+    [InlineData(1)] // of the file
+    [InlineData(2)] // of the folder
+    public async Task A_file_is_not_complete_if_an_fsync_fails(int number)
+    {
+        await using var file = new AtomicFile(_folder["backup"]);
+
+        await FileCalls.FailFsyncAsync(number, () => Assert.Throws<IOException>(() => file.Complete(overwrite: true)));
+    }
+
     [SkippableFact]
     public async Task A_new_folder_of_settings()
     {

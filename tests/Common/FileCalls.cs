@@ -20,6 +20,10 @@ internal static partial class FileCalls
         return [.. lines.Select(line => Describe(line, root)).OfType<string>()];
     }
 
+    /// <summary>Runs an action, and lets one of its fsyncs fail. The first has the number 1.</summary>
+    public static Task FailFsyncAsync(int number, Action action) =>
+        TraceAsync(["-e", "trace=fsync", "-e", $"inject=fsync:error=EIO:when={number}"], action);
+
     /// <summary>Asserts that the calls include the expected ones without a gap. <c>*</c> matches any text.</summary>
     public static void AssertContains(string[] calls, params string[] expected)
     {

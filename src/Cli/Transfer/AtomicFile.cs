@@ -54,7 +54,7 @@ internal sealed class AtomicFile : IAsyncDisposable
     /// </exception>
     public void Complete(bool overwrite)
     {
-        Content.Flush(flushToDisk: true);
+        DurableFiles.Fsync(Content.SafeFileHandle, _path);
         DurableFiles.Move(Content.Name, _path, overwrite);
     }
 

@@ -94,7 +94,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
         {
             RandomAccess.Write(_files[nextFileIndex], bytes, 0);
             RandomAccess.SetLength(_files[nextFileIndex], bytes.Length);
-            RandomAccess.FlushToDisk(_files[nextFileIndex]);
+            DurableFiles.Fsync(_files[nextFileIndex], $"voter.{nextFileIndex}");
             _savedFileIndex = nextFileIndex;
             Saved = state;
         });

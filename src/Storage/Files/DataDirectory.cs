@@ -383,7 +383,7 @@ public sealed class DataDirectory : IDisposable
 
         RandomAccess.Write(_watermarkFile, bytes, 0);
         RecordManifestLength();
-        RandomAccess.FlushToDisk(_watermarkFile);
+        DurableFiles.Fsync(_watermarkFile, WatermarkName);
         DurableFiles.FsyncFolder(_path);
     }
 
@@ -424,7 +424,7 @@ public sealed class DataDirectory : IDisposable
     {
         if (_manifestFile?.Length is { } length && length != ManifestLength)
         {
-            RandomAccess.FlushToDisk(_manifestFile.SafeFileHandle);
+            DurableFiles.Fsync(_manifestFile.SafeFileHandle, _manifestFile.Name);
             WriteWatermarkField(length, ManifestLengthOffset);
             ManifestLength = length;
         }

@@ -11,6 +11,10 @@ internal static partial class DurableFiles
 {
     private const int AccessDenied = 13; // EACCES
 
+    // On Linux, a file system without fsync answers with one of these errors.
+    private const int InvalidArgument = 22; // EINVAL
+    private const int NotSupported = 95; // ENOTSUP
+
     /// <summary>Creates a folder and its missing parents.</summary>
     /// <param name="path">The folder. It may exist already.</param>
     /// <param name="mode">The permissions of a new folder on Unix, but not of its parents.</param>
@@ -98,11 +102,32 @@ internal static partial class DurableFiles
         try
         {
             using var handle = new SafeFileHandle(DescriptorOf(folder), ownsHandle: false);
-            RandomAccess.FlushToDisk(handle);
+            Fsync(handle, path);
         }
         finally
         {
             _ = CloseFolder(folder);
+        }
+    }
+
+    /// <summary>
+    /// Waits until the content of a file is on the disk. Use this instead of <see cref="RandomAccess.FlushToDisk"/> and
+    /// <see cref="FileStream.Flush(bool)"/>. On Linux, those return normally if the fsync fails (.NET 10).
+    /// </summary>
+    /// <param name="file">The open file.</param>
+    /// <param name="name">Its name in errors.</param>
+    /// <exception cref="IOException">The fsync has failed.</exception>
+    public static void Fsync(SafeFileHandle file, string name)
+    {
+        if (!OperatingSystem.IsLinux())
+        {
+            RandomAccess.FlushToDisk(file);
+            return;
+        }
+
+        if (FsyncDescriptor(file) != 0 && Marshal.GetLastPInvokeError() is not (InvalidArgument or NotSupported))
+        {
+            throw LastError(name);
         }
     }
 
@@ -121,7 +146,7 @@ internal static partial class DurableFiles
 
         using var stream = new FileStream(file, options);
         stream.Write(content);
-        stream.Flush(flushToDisk: true);
+        Fsync(stream.SafeFileHandle, file);
     }
 
     private static string FolderOf(string file) => Path.GetDirectoryName(Path.GetFullPath(file))!;
@@ -132,6 +157,10 @@ internal static partial class DurableFiles
         int error = Marshal.GetLastPInvokeError();
         return new IOException($"{path} cannot be fsynced: {Marshal.GetPInvokeErrorMessage(error)}", error);
     }
+
+    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
+    private static partial int FsyncDescriptor(SafeFileHandle file);
 
     [LibraryImport("libc", EntryPoint = "opendir", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]

@@ -277,7 +277,7 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
 
         // The caller then writes the description, which fsyncs the folder.
         await file.FlushAsync(cancellationToken);
-        stream.Flush(flushToDisk: true);
+        DurableFiles.Fsync(stream.SafeFileHandle, missingKeysPath);
         return new RepairAttempt(repaired.IsComplete, missingCount, [.. firstMissingKeys], [.. source.Nodes]);
     }
 
