@@ -6,13 +6,13 @@ namespace Diststore.Server.Redis.Cluster;
 /// <param name="sessionId">The session.</param>
 /// <param name="keys">The stored keys, each once.</param>
 /// <param name="waitQueue">See <see cref="BlockSpec.WaitQueue"/>.</param>
-internal sealed class Waiter(int sessionId, string[] keys, string? waitQueue)
+internal sealed class Waiter(long sessionId, string[] keys, string? waitQueue)
 {
     private volatile TaskCompletionSource _wakeUp = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isWoken;
     private volatile bool _hasEnded;
 
-    public int SessionId => sessionId;
+    public long SessionId => sessionId;
 
     public string[] Keys => keys;
 
@@ -72,7 +72,7 @@ internal sealed class Waiters(TimeProvider time)
 
     private readonly Lock _lock = new(); // guards all fields
     private readonly Dictionary<string, List<Waiter>> _byKey = [];
-    private readonly Dictionary<int, Waiter> _blocked = []; // by session; those whose first attempt has ended
+    private readonly Dictionary<long, Waiter> _blocked = []; // by session; those whose first attempt has ended
     private long? _lastUnblockedAt;
     private long _retriedAt;
 
@@ -167,7 +167,7 @@ internal sealed class Waiters(TimeProvider time)
         }
     }
 
-    public bool IsBlocked(int sessionId)
+    public bool IsBlocked(long sessionId)
     {
         lock (_lock)
         {
@@ -176,7 +176,7 @@ internal sealed class Waiters(TimeProvider time)
     }
 
     /// <summary>Ends the wait of a session, as its timeout would. Returns false if it is not blocked.</summary>
-    public bool TryUnblock(int sessionId, bool withError)
+    public bool TryUnblock(long sessionId, bool withError)
     {
         lock (_lock)
         {

@@ -131,6 +131,6 @@ internal static class ClientCommands
         string reason = arguments.Length == 4 ? CommandContext.Option(arguments[3]) : "TIMEOUT";
         CommandContext.Require(reason is "TIMEOUT" or "ERROR", "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         CommandContext.Require(Numbers.TryParse(arguments[2], out long id), Errors.NotAnInteger);
-        reply.Integer(session.Services.Waiters.TryUnblock(int.CreateSaturating(id), withError: reason == "ERROR"));
+        reply.Integer(session.Services.Waiters.TryUnblock(id, withError: reason == "ERROR"));
     }
 }

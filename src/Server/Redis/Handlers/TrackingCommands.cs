@@ -48,12 +48,12 @@ internal static class TrackingCommands
 
         Check(session, options);
         session.BecomeSubscriber();
-        Mailbox? target = FindTarget(session, int.CreateSaturating(options.Redirect));
+        Mailbox? target = FindTarget(session, options.Redirect);
 
         // BCAST without a prefix tracks all keys.
         string[] prefixes = options is { IsBroadcast: true, Prefixes: [] } ? [""] : [.. options.Prefixes];
         Tracking tracking = session.Tracking ?? new Tracking(session.OpenMailbox(), options.IsBroadcast);
-        Failure? failure = await session.Services.Tracker.AddAsync(tracking, prefixes, (int)options.Redirect, target);
+        Failure? failure = await session.Services.Tracker.AddAsync(tracking, prefixes, options.Redirect, target);
         CommandContext.RequireNoError(failure?.Text);
         session.Tracking = tracking;
         reply.Ok();
@@ -113,7 +113,7 @@ internal static class TrackingCommands
     }
 
     // Returns the mailbox that gets the invalidations in RESP3, or null if they go to a subscriber.
-    private static Mailbox? FindTarget(Session session, int redirect)
+    private static Mailbox? FindTarget(Session session, long redirect)
     {
         if (redirect == 0)
         {

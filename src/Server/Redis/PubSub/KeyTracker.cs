@@ -21,7 +21,7 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
     /// <summary>
     /// The session id of another client that gets this client's invalidations (REDIRECT); 0 for none.
     /// </summary>
-    public int RedirectSessionId { get; set; }
+    public long RedirectSessionId { get; set; }
 
     /// <summary>The mailbox that gets the invalidations in RESP3; null if they go to a subscriber of RESP2.</summary>
     public Mailbox? Target { get; set; }
@@ -74,7 +74,7 @@ internal sealed partial class KeyTracker(
     /// error, the tracking is unchanged. <paramref name="redirect"/> and <paramref name="target"/> are the new values
     /// of <see cref="Tracking.RedirectSessionId"/> and <see cref="Tracking.Target"/>.
     /// </summary>
-    public async Task<Failure?> AddAsync(Tracking tracking, string[] prefixes, int redirect, Mailbox? target)
+    public async Task<Failure?> AddAsync(Tracking tracking, string[] prefixes, long redirect, Mailbox? target)
     {
         Task firstPollEnded;
         lock (_lock)

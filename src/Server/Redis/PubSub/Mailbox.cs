@@ -26,7 +26,7 @@ internal sealed record Push(byte[] Header, byte[] Tail, long Position, long Even
 /// <param name="group">The client's group.</param>
 /// <param name="disconnect">Closes the connection soon, because it would miss a push.</param>
 /// <param name="drop">Closes the connection soon, because it reads too slowly.</param>
-internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, Action disconnect, Action drop)
+internal sealed class Mailbox(long id, string allowedPrefix, ClientGroup group, Action disconnect, Action drop)
 {
     /// <summary>If the waiting pushes have this many bytes on the wire, the next one drops the client.</summary>
     public const int MaxLagBytes = 16 << 20;
@@ -38,7 +38,7 @@ internal sealed class Mailbox(int id, string allowedPrefix, ClientGroup group, A
     private long _lagBytes;
     private bool _isClosed;
 
-    public int SessionId => id;
+    public long SessionId => id;
 
     public string AllowedPrefix => allowedPrefix;
 

@@ -125,7 +125,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     }
 
     /// <summary>Returns the mailbox of the session with this id if it subscribes to the channel, or null.</summary>
-    public Mailbox? FindSubscriber(string channel, int sessionId)
+    public Mailbox? FindSubscriber(string channel, long sessionId)
     {
         lock (_lock)
         {
@@ -137,7 +137,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     /// Sends a push to one subscriber of a channel. Returns false if that session no longer subscribes, or its mailbox
     /// is closed.
     /// </summary>
-    public bool TrySend(string channel, int sessionId, Push push)
+    public bool TrySend(string channel, long sessionId, Push push)
     {
         // The lock keeps the session from unsubscribing between FindSubscriber and TryAdd.
         lock (_lock)

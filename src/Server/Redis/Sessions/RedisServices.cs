@@ -23,7 +23,7 @@ internal sealed class RedisServices
 
     private readonly Dictionary<(string User, IPAddress Address), ClientGroup> _groups = []; // guarded by itself
     private readonly CancellationTokenSource _closing = new();
-    private int _lastSessionId; // interlocked
+    private long _lastSessionId; // interlocked
 
     /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
     /// <param name="times">The times for which commands wait.</param>
@@ -99,7 +99,7 @@ internal sealed class RedisServices
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);
 
     /// <summary>The sessions of the open connections, by their ids.</summary>
-    public ConcurrentDictionary<int, Session> Sessions { get; } = [];
+    public ConcurrentDictionary<long, Session> Sessions { get; } = [];
 
     public SlowLog SlowLog { get; } = new();
 
@@ -117,9 +117,9 @@ internal sealed class RedisServices
     public Func<ValueTask> YieldAsync { get; init; } = static () => default;
 
     /// <summary>The id of the latest session, and so the number of sessions so far.</summary>
-    public int LastSessionId => _lastSessionId;
+    public long LastSessionId => Volatile.Read(ref _lastSessionId);
 
-    public int NextSessionId() => Interlocked.Increment(ref _lastSessionId);
+    public long NextSessionId() => Interlocked.Increment(ref _lastSessionId);
 
     /// <summary>Returns whether a command has so many keys or bytes that only a large command can carry it.</summary>
     public bool IsLarge(Command command) =>

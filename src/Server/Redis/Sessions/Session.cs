@@ -38,7 +38,7 @@ internal sealed class Session : IPipelineClient
 
     public Peer Peer { get; }
 
-    public int Id { get; }
+    public long Id { get; }
 
     /// <summary>True if reads may come from the local cache. Otherwise reads return the newest value.</summary>
     public bool UsesLocalCache { get; }
