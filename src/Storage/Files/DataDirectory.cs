@@ -356,7 +356,8 @@ public sealed class DataDirectory : IDisposable
         return manifest.Exists ? manifest : null;
     }
 
-    private static long NumberOf(FileInfo manifest)
+    /// <summary>Returns the number in the name of a manifest, or 0.</summary>
+    internal static long NumberOf(FileInfo manifest)
     {
         ReadOnlySpan<char> digits = manifest.Name.AsSpan(ManifestPrefix.Length);
         return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;

@@ -20,16 +20,13 @@ internal static class RocksDbRepair
     /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is no manifest.</summary>
     public static bool PointToManifest(string path)
     {
-        string? manifest = Directory
-            .EnumerateFiles(path, "MANIFEST-*")
-            .Select(Path.GetFileName)
-            .Max(StringComparer.Ordinal);
+        FileInfo? manifest = new DirectoryInfo(path).EnumerateFiles("MANIFEST-*").MaxBy(DataDirectory.NumberOf);
         if (manifest is null)
         {
             return false;
         }
 
-        DurableFiles.Write(Path.Combine(path, "CURRENT"), Encoding.UTF8.GetBytes(manifest + "\n"));
+        DurableFiles.Write(Path.Combine(path, "CURRENT"), Encoding.UTF8.GetBytes(manifest.Name + "\n"));
         return true;
     }
 
