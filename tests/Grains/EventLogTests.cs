@@ -37,6 +37,17 @@ public sealed class EventLogTests
     }
 
     [Fact]
+    public void Events_of_the_same_time_keep_the_order_of_their_numbers()
+    {
+        const int Surplus = 20;
+        string[] ids = [.. Enumerable.Range(1, IClusterEvents.MaxEvents + Surplus).Select(static i => $"b-{i}")];
+
+        _log.Add(ids.Select(static id => Event(id, At, "refused")));
+
+        Assert.Equal(ids.Skip(Surplus).Reverse(), _log.Latest(int.MaxValue).Select(static one => one.Id));
+    }
+
+    [Fact]
     public void Nodes_agree_on_an_event_that_several_of_them_observed()
     {
         var other = new EventLog("b", TimeProvider.System);

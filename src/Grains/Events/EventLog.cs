@@ -104,6 +104,7 @@ public sealed class EventLog
                 .. _events
                     .Values.Select(static stored => stored.Event)
                     .OrderByDescending(static clusterEvent => clusterEvent.Time)
+                    .ThenByDescending(static clusterEvent => clusterEvent.Id.Length) // an id ends with a number
                     .ThenByDescending(static clusterEvent => clusterEvent.Id, StringComparer.Ordinal)
                     .Take(limit),
             ];
@@ -194,6 +195,7 @@ public sealed class EventLog
             .. _events
                 .Values.Select(static stored => stored.Event)
                 .OrderBy(static clusterEvent => clusterEvent.Time)
+                .ThenBy(static clusterEvent => clusterEvent.Id.Length) // an id ends with a number
                 .ThenBy(static clusterEvent => clusterEvent.Id, StringComparer.Ordinal)
                 .GroupBy(static clusterEvent => clusterEvent.Kind)
                 .OrderBy(static kind => kind.Key, StringComparer.Ordinal)
