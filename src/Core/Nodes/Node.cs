@@ -117,7 +117,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _failure = new NodeFailure(_context, _roleManager, reason => Failed?.Invoke(reason));
         _locator = new PrimaryLocator(_context, _roleManager.Views, _roleManager.Reporter);
         _observer = new ClusterObserver(_context, _roleManager.Views, _locator, PingMemberAsync);
-        var monitor = new DatagramMonitor(_context, _roleManager);
+        var monitor = new DatagramMonitor(_context, _roleManager, channel);
         _poller = new InvalidationPoller(_context, _roleManager, _locator, monitor);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
         var asPrimary = new PrimaryHandler(_context, _roleManager, _gatewayFeed);

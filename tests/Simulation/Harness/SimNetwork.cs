@@ -25,6 +25,9 @@ internal sealed class SimNetwork(Pump pump)
     /// <summary>True if only unicast datagrams arrive.</summary>
     public bool DropsMulticast { get; set; }
 
+    /// <summary>The host that receives multicast, but whose own multicast is dropped; or null.</summary>
+    public string? DropsMulticastFrom { get; set; }
+
     /// <summary>The probability that a message is slow. Some slow messages exceed the timeout of their call.</summary>
     public double SlowRate { get; set; }
 

@@ -30,7 +30,7 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
 
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
-        if (network.DropsMulticast)
+        if (network.DropsMulticast || network.DropsMulticastFrom == self.Name)
         {
             return;
         }

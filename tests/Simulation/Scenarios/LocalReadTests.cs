@@ -114,6 +114,47 @@ public sealed class LocalReadTests
     }
 
     [Fact]
+    public void A_node_uses_unicast_for_as_long_as_its_own_multicast_is_dropped()
+    {
+        string[] keys = [.. Enumerable.Range(0, 40).Select(static i => $"key-{i}")];
+        Array.ForEach(keys, key => Put(_otherCacheNode, key));
+        _cluster.Network.DropsMulticastFrom = _cacheNode.Name;
+        Assert.All(Enumerable.Range(0, 3), i => Assert.Null(Get(_cacheNode, $"missing-{i}").Entry));
+        _cluster.RunFor(TimeSpan.FromSeconds(10));
+
+        Assert.Equal(WhoHasMode.Unicast, StatusOf(_cacheNode).WhoHas);
+        Assert.Contains(_otherCacheNode.Name, keys.Select(key => Get(_cacheNode, key).FetchedFrom));
+
+        _cluster.Network.DropsMulticastFrom = null;
+        _cluster.RunFor(2 * InvalidationSender.HeartbeatPeriod);
+        Assert.Equal(WhoHasMode.Multicast, StatusOf(_cacheNode).WhoHas);
+    }
+
+    /// <summary>The rounds begin at different times between two heartbeats, so one changes amid its queries.</summary>
+    [Fact]
+    public void Queries_by_multicast_that_end_after_the_change_do_not_count_against_unicast()
+    {
+        for (int round = 0; round < 20; round++)
+        {
+            TimeSpan end = _cluster.Elapsed + TimeSpan.FromMilliseconds(3050);
+            _cluster.Network.DropsMulticastFrom = _cacheNode.Name;
+            _cluster.Call(_cacheNode.Name, () => Task.WhenAll(Enumerable.Range(0, 12).Select(MissAsync)));
+            _cluster.RunFor(InvalidationSender.HeartbeatPeriod);
+            Assert.Equal(WhoHasMode.Unicast, StatusOf(_cacheNode).WhoHas);
+
+            _cluster.Network.DropsMulticastFrom = null;
+            _cluster.RunFor(end - _cluster.Elapsed);
+        }
+
+        async Task<ReadResult> MissAsync(int number)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(8 * number), _cacheNode.Clock);
+            _misses++;
+            return await GetAsync(_cacheNode, $"missing-{_misses}");
+        }
+    }
+
+    [Fact]
     public void An_absence_is_not_counted_and_answers_no_query()
     {
         long keys = StatusOf(_cacheNode).Keys;

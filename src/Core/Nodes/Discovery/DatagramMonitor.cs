@@ -8,9 +8,10 @@ namespace Diststore.Core.Nodes.Discovery;
 /// Silence counts only while polls of the primary succeed, because an outage says nothing about the network. Node
 /// scheduler only.
 /// </summary>
-internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManager)
+internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManager, DatagramChannel channel)
 {
     private const int MaxUnansweredQueries = 3;
+    private const string TrialKey = "trial"; // any key will do, because a master also answers if it lacks the key
 
     private static readonly TimeSpan MaxSilence = 3 * InvalidationSender.HeartbeatPeriod;
 
@@ -18,12 +19,15 @@ internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManag
     // this process is paused.
     private TimeSpan _silence;
     private int _unansweredQueries; // since the last answer
-    private bool _hasHeartbeatSinceUnanswered;
+
+    // Set while multicast reaches this node, but its own seems to be dropped. It is the id of a query that the node
+    // multicasts after each heartbeat, to notice when that works again.
+    private ulong? _trialId;
     private bool _reachesPrimary;
     private WhoHasMode _reported = context.Settings.UsesMulticast ? WhoHasMode.Multicast : WhoHasMode.Unicast;
 
     /// <summary>True if queries go by multicast; false if they go to each node by unicast.</summary>
-    public bool UsesMulticast => context.Settings.UsesMulticast && _silence < MaxSilence;
+    public bool UsesMulticast => context.Settings.UsesMulticast && _silence < MaxSilence && _trialId is null;
 
     /// <summary>True if a read should wait for the answers to its query.</summary>
     public bool ExpectsAnswers => _unansweredQueries < MaxUnansweredQueries;
@@ -38,9 +42,8 @@ internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManag
                 return null;
             }
 
-            // Unicast may still help if multicast is the cause. The secondary's count is from an earlier role.
-            bool mayLackOnlyMulticast = UsesMulticast && !_hasHeartbeatSinceUnanswered;
-            if (!ExpectsAnswers && !mayLackOnlyMulticast && roleManager.Role != NodeRole.Secondary)
+            // After unanswered multicast, unicast may still help. The secondary's count is from an earlier role.
+            if (!ExpectsAnswers && !UsesMulticast && roleManager.Role != NodeRole.Secondary)
             {
                 return WhoHasMode.Unanswered;
             }
@@ -51,19 +54,35 @@ internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManag
 
     public void OnHeartbeat()
     {
-        _hasHeartbeatSinceUnanswered = true;
-        SetSilence(TimeSpan.Zero);
+        Update(silence: TimeSpan.Zero, _trialId);
+        if (UsesMulticast && !ExpectsAnswers)
+        {
+            Update(_silence, trialId: (ulong)context.Random.NextInt64());
+        }
+
+        if (_trialId is { } id)
+        {
+            var trial = new WhoHasQuery(id, TrialKey, includesLocalOnly: false, context.Timestamp);
+            channel.SendWhoHas(trial, byMulticast: true);
+        }
     }
 
     /// <summary>Records an answer to any query, also to one that has ended.</summary>
-    public void OnAnswer() => _unansweredQueries = 0;
-
-    public void OnUnanswered()
+    public void OnAnswer(ulong queryId)
     {
-        if (_reachesPrimary)
+        _unansweredQueries = 0;
+        if (queryId == _trialId)
+        {
+            _trialId = null;
+        }
+    }
+
+    /// <summary>Counts a query without an answer, unless this node has changed its way of sending since.</summary>
+    public void OnUnanswered(bool wasMulticast)
+    {
+        if (_reachesPrimary && wasMulticast == UsesMulticast)
         {
             _unansweredQueries++;
-            _hasHeartbeatSinceUnanswered = false;
         }
     }
 
@@ -73,7 +92,7 @@ internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManag
         _reachesPrimary = hasSucceeded;
         if (hasSucceeded && roleManager.Role != NodeRole.Primary)
         {
-            SetSilence(_silence + period);
+            Update(_silence + period, _trialId);
         }
 
         if (Mode is { } mode && mode != _reported)
@@ -84,10 +103,11 @@ internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManag
         }
     }
 
-    private void SetSilence(TimeSpan silence)
+    private void Update(TimeSpan silence, ulong? trialId)
     {
         bool usedMulticast = UsesMulticast;
         _silence = silence;
+        _trialId = trialId;
         if (UsesMulticast != usedMulticast)
         {
             _unansweredQueries = 0; // they say nothing about the other way

@@ -53,7 +53,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
     public void OnResponse(string sender, DatagramType type, ulong id)
     {
         context.Instruments.AnswerReceived();
-        monitor.OnAnswer();
+        monitor.OnAnswer(id);
         if (!_pending.TryGetValue(id, out WhoHasQuery? query))
         {
             return;

@@ -166,10 +166,11 @@ internal sealed class ReadPath(
             PeerReply? fetched = null;
             if (holderQuery is not null && monitor.ExpectsAnswers)
             {
+                bool wasMulticast = monitor.UsesMulticast;
                 fetched = await FetchFromHoldersAsync(holderQuery);
                 if (!holderQuery.IsAnswered)
                 {
-                    monitor.OnUnanswered();
+                    monitor.OnUnanswered(wasMulticast);
                 }
             }
 
