@@ -100,6 +100,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
             text += $", also those that only {string.Join(" and ", missing)} may have";
         }
 
+        text += $". At risk are the writes that were acknowledged after {node} left the in-sync set";
+        text += ", and any that its disk has lost";
         text += $". All other nodes replace their data with that of {node}.";
         NodeSummary? mostAdvanced = rows.MaxBy(EndOfLog);
         if (mostAdvanced is not null && EndOfLog(mostAdvanced).CompareTo(EndOfLog(chosen)) > 0)

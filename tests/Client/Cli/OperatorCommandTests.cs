@@ -340,6 +340,11 @@ public sealed class OperatorCommandTests : IAsyncLifetime
             StringComparison.Ordinal
         );
         Assert.Contains(
+            "At risk are the writes that were acknowledged after b left the in-sync set",
+            refused.Error,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
             "The cluster reports: acknowledged writes may be lost.\n",
             refused.Error,
             StringComparison.Ordinal
