@@ -5,10 +5,14 @@ using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Collections;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis;
@@ -136,6 +140,30 @@ public sealed class UnackedPopTests
 
         await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
         Assert.Equal($":{count}", await client.AskAsync("ZCARD z"));
+    }
+
+    [Theory]
+    [InlineData(1000, 12)]
+    [InlineData(100_000, 1)]
+    public async Task A_whole_hold_rewrites_a_large_job_only_once(int bytes, int rewrites)
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: time);
+        await server.RunElsewhereAsync($"RPUSH k {new string('x', bytes)}");
+        await server.RunElsewhereAsync("BLPOP k 0", attemptId: "0/a");
+        var scan = new HeaderScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
+        HashSet<LogPosition> versions = [];
+
+        for (TimeSpan held = TimeSpan.Zero; held < WaitTimes.PopHold; held += WaitTimes.PopExtension)
+        {
+            time.Advance(WaitTimes.PopExtension);
+            Command[] extension = [new ExtendAckDeadline("0/a")];
+            await server.Node.WriteAsync(new CommandRequest([extension]));
+            versions.Add(Assert.Single((await server.Stored.ScanHeadersAsync(scan)).Headers).Version);
+        }
+
+        Assert.Equal(rewrites, versions.Count);
+        await time.AdvanceUntilAsync(async () => await server.KeysAsync() is ["k"]);
     }
 
     [Fact]

@@ -19,6 +19,10 @@ internal static class UnackedPops
 
     private const int MaxPopsPerFlushStep = 4096;
 
+    // An extension rewrites the elements. So a larger pop gets one extension that outlasts its whole hold.
+    private const int MaxSmallPopBytes = 16 << 10;
+    private static readonly TimeSpan LargePopExtension = TimeSpan.FromSeconds(70);
+
     /// <summary>Returns the id prefix of a database's unacked pops.</summary>
     public static string IdPrefixOf(int database) => $"{database}/";
 
@@ -63,9 +67,11 @@ internal static class UnackedPops
     /// <summary>Evaluates an <see cref="ExtendAckDeadline"/>.</summary>
     public static void Extend(KeySpace keys, string id)
     {
-        if (keys.ValueOf(KeyOf(id)) is { } state)
+        bool hasTimeLeft = keys.Find(KeyOf(id))?.ExpiresAt > keys.Now + DeferredTask.AckTime;
+        if (!hasTimeLeft && keys.ValueOf(KeyOf(id)) is { } state)
         {
-            keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), DeferredTask.AckTime);
+            TimeSpan delay = state.Length > MaxSmallPopBytes ? LargePopExtension : DeferredTask.AckTime;
+            keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), delay);
         }
     }
 
