@@ -308,6 +308,50 @@ public sealed class BatchTests
     }
 
     [Fact]
+    public void Only_a_request_that_asks_gets_a_report_of_the_keys_that_each_command_has_changed()
+    {
+        Ask("MSET a 1 b 1 c 1");
+        LogPosition before = _entries["a"].Version;
+        CommandRequest asking = Pipeline("SET a 2 NX", "INCR a", "GET b", "INCR c") with { NeedsKeyReports = true };
+
+        WaitingWrite[] writes = Evaluate(Pipeline("INCR b"), asking, Pipeline("DEL c"));
+
+        Assert.Equal([false, true, false], writes.Select(static write => ReportOf(write) is not null));
+        Assert.Equal(
+            [
+                new ReportedKey(CommandIndex: 0, "a", IsChanged: false, _entries["a"].Version, before),
+                new ReportedKey(CommandIndex: 1, "a", IsChanged: true, _entries["a"].Version, before),
+                new ReportedKey(CommandIndex: 2, "b", IsChanged: false, _entries["b"].Version, Previous: null),
+                new ReportedKey(CommandIndex: 3, "c", IsChanged: true, _entries["c"].Version, Previous: null),
+            ],
+            ReportOf(writes[1])!.Keys
+        );
+    }
+
+    [Fact]
+    public void A_report_does_not_count_an_expiry_as_a_change_of_the_pipeline_alone()
+    {
+        Ask("SET a 1 EX 1");
+        _time.Advance(TimeSpan.FromSeconds(2));
+
+        WaitingWrite write = Evaluate(Pipeline("INCR a") with { NeedsKeyReports = true })[0];
+
+        Assert.Null(Assert.Single(ReportOf(write)!.Keys).Previous);
+    }
+
+    [Theory]
+    [InlineData(Command.MaxKeys, Command.MaxKeys)]
+    [InlineData(Command.MaxKeys + 1, null)]
+    public void A_pipeline_with_too_many_keys_gets_no_report(int keyCount, int? reportedCount)
+    {
+        string delete = $"DEL {string.Join(' ', Enumerable.Range(0, keyCount))}";
+
+        WaitingWrite write = Evaluate(Pipeline(delete) with { NeedsKeyReports = true })[0];
+
+        Assert.Equal(reportedCount, ReportOf(write)?.Keys.Length);
+    }
+
+    [Fact]
     public async Task A_thread_without_progress_hands_the_role_over_and_is_then_reported_as_stuck()
     {
         bool hasHandedOver = false;
@@ -354,6 +398,8 @@ public sealed class BatchTests
     private static string PushOfMany(string key) => $"RPUSH {key} {string.Join(' ', Enumerable.Range(0, 200))}";
 
     private static string ReplyOf(WaitingWrite pipeline) => pipeline.Evaluation!.Pipelines![0].Results[0].Text();
+
+    private static KeyReport? ReportOf(WaitingWrite pipeline) => pipeline.Evaluation!.Pipelines![0].Report;
 
     private static ResumeTask ResumeOf(string key) => new(SystemKeys.TaskKindOf(key), SystemKeys.TaskIdOf(key));
 

@@ -208,7 +208,6 @@ internal sealed class Dispatcher(Session session)
         int waitingReplyBytes = _queue.IsEmpty ? 0 : command.Result?.Reply!.Length ?? 0;
         command.SizeBytes = Math.Max(command.SizeBytes, command.Data?.SizeBytes ?? 0) + waitingReplyBytes;
         session.WaitingBytes += command.SizeBytes - countedBytes;
-        TrackReads(command);
         _queue.Add(command);
     }
 
@@ -340,10 +339,9 @@ internal sealed class Dispatcher(Session session)
         // After an unknown outcome, the keys may have changed too.
         if (command.Data is { IsQuery: false })
         {
-            session.Services.Tracker.OnWritten(command.Keys);
+            session.Services.Tracker.WakeWaiters(command.Keys);
         }
 
-        TrackReads(command); // again, because an earlier write of its pipeline may just have invalidated the keys
         if (command.Result is { } result && !command.IsSilent)
         {
             command.Failure = TryWriteReply(command, result);
@@ -403,18 +401,6 @@ internal sealed class Dispatcher(Session session)
         if (!command.IsSilent && !command.ClosesConnection)
         {
             session.Replies.Error(failure.Text);
-        }
-    }
-
-    // With CLIENT TRACKING, registers the keys that a command or a transaction may read.
-    private void TrackReads(QueuedCommand command)
-    {
-        if (session.Tracking is { } tracking && command.Data is { } data)
-        {
-            IEnumerable<Command> reads = (data.QueuedCommands ?? [data]).Where(static queued =>
-                queued.IsQuery || queued.Cost == CostClass.Script
-            );
-            session.Services.Tracker.Track(tracking, reads.SelectMany(static queued => queued.AllKeys));
         }
     }
 }

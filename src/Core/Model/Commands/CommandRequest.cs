@@ -25,6 +25,7 @@ namespace Diststore.Core.Model.Commands;
 /// The random id of a connection whose transactions keep being aborted; otherwise null. If this request is aborted too,
 /// the primary may hold other writes back briefly, until the next request with this id arrives.
 /// </param>
+/// <param name="NeedsKeyReports">True if the sender wants a <see cref="KeyReport"/> for each pipeline.</param>
 [GenerateSerializer, Immutable, Alias("diststore.commandrequest")]
 public sealed record CommandRequest(
     [property: Id(0)] Command[][] Pipelines,
@@ -33,7 +34,8 @@ public sealed record CommandRequest(
     [property: Id(3)] TimeSpan ExpectedCost = default,
     [property: Id(4)] string[]? Confirmed = null,
     [property: Id(5)] bool IsLarge = false,
-    [property: Id(6)] Guid? TurnId = null
+    [property: Id(6)] Guid? TurnId = null,
+    [property: Id(7)] bool NeedsKeyReports = false
 ) : WriteRequest
 {
     /// <summary>
@@ -70,10 +72,14 @@ public sealed record CommandRequest(
 /// True if the commands have more than <see cref="Command.MaxKeys"/> keys. The result then has no versions and no
 /// <see cref="CommandResult.OtherKeys"/>, and the sender must assume that any key has changed.
 /// </param>
+/// <param name="Report">
+/// The report on the keys, if the request has asked for it. Null for a repeated request, and for too many keys.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.pipelineresult")]
 public sealed record PipelineResult(
     [property: Id(0)] CommandResult[] Results,
     [property: Id(1)] KeyVersion[] Versions,
     [property: Id(2)] LogPosition? PublishedAt = null,
-    [property: Id(3)] bool HasManyKeys = false
+    [property: Id(3)] bool HasManyKeys = false,
+    [property: Id(4)] KeyReport? Report = null
 );

@@ -130,6 +130,12 @@ public sealed class KeySpace
     /// <summary>The position of the batch's first entry. No other batch has it, so it makes ids unique.</summary>
     internal LogPosition FirstPosition { get; init; }
 
+    /// <summary>The timeline of the versions.</summary>
+    internal Guid Timeline { get; init; }
+
+    /// <summary>The keys whose changes have no version yet.</summary>
+    internal IEnumerable<string> PendingKeys => _changed.Keys;
+
     /// <summary>The ids of the trees that commands have created.</summary>
     internal List<string> NewTrees { get; } = [];
 
@@ -492,6 +498,10 @@ public sealed class KeySpace
         _changed.Clear();
         _privateValues?.ShareAll();
     }
+
+    /// <summary>Returns the version of a key in <see cref="Stored"/>; zero without one.</summary>
+    internal LogPosition StoredVersionOf(string key) =>
+        Stored.GetValueOrDefault(key).Header?.Version ?? LogPosition.Zero;
 
     /// <summary>Returns the newest state of a key. Checks neither work nor time.</summary>
     internal KeyState StateOf(string key, bool needsValue = false)

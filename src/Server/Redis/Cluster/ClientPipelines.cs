@@ -9,6 +9,12 @@ internal interface IPipelineClient
 {
     ClientGroup Group { get; }
 
+    /// <summary>Called before each pipeline is sent.</summary>
+    void OnSending(Command[] pipeline);
+
+    /// <summary>Called with the outcome of that pipeline.</summary>
+    void OnAnswered(Command[] pipeline, in PipelineOutcome outcome);
+
     /// <summary>Returns whether the client has closed the connection.</summary>
     bool HasLeft();
 
@@ -64,9 +70,14 @@ internal sealed class ClientPipelines(
     )
     {
         wait ??= BeginWait(pipeline[0]);
+        client.OnSending(pipeline);
         if (pipeline[0].IsQuery)
         {
-            return await (isLarge ? queries.SendLargeAsync(pipeline[0], wait) : queries.SendAsync(pipeline, wait));
+            PipelineOutcome read = await (
+                isLarge ? queries.SendLargeAsync(pipeline[0], wait) : queries.SendAsync(pipeline, wait)
+            );
+            client.OnAnswered(pipeline, read);
+            return read;
         }
 
         Volatile.Write(ref _lastWriteBegan, wait.Began);
@@ -75,6 +86,7 @@ internal sealed class ClientPipelines(
         PipelineOutcome outcome = await writing;
         _fencing = outcome.Fencing ?? _fencing;
         _writing = null;
+        client.OnAnswered(pipeline, outcome);
         CountAborts(pipeline, outcome.Result?.Results ?? []);
 
         // The cost of a large command is not remembered, because the primary pauses instead.

@@ -22,6 +22,7 @@ internal sealed class ClusterCalls
     private static readonly Refusal Unanswered = Refusal.Unavailable(NoAnswer);
 
     private volatile StrongBox<long>? _stoppingSince; // a timestamp
+    private volatile bool _needsKeyReports;
 
     /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
     /// <param name="times">The times for which commands wait.</param>
@@ -67,6 +68,13 @@ internal sealed class ClusterCalls
     /// <summary>True if the health checks of clients must fail, so that they go to another process.</summary>
     public bool HasLostPrimary =>
         Store.IsIsolated || Store.TimeWithoutPrimary >= Times.FailoverTimeout || Reads.HasTimedOut;
+
+    /// <summary>True while a client of this process tracks keys. See <see cref="KeyReport"/>.</summary>
+    public bool NeedsKeyReports
+    {
+        get => _needsKeyReports;
+        set => _needsKeyReports = value;
+    }
 
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop)

@@ -38,8 +38,16 @@ internal sealed class PipelineRequest : IWaitingClient
         return _pipelines.Count - 1;
     }
 
-    public CommandRequest ToRequest(IdempotencyToken? token, int maxValueBytes) =>
-        new([.. _pipelines], token, maxValueBytes, ExpectedCost, IsLarge: IsLarge, TurnId: TurnId);
+    public CommandRequest ToRequest(IdempotencyToken? token, int maxValueBytes, bool needsKeyReports) =>
+        new(
+            [.. _pipelines],
+            token,
+            maxValueBytes,
+            ExpectedCost,
+            IsLarge: IsLarge,
+            TurnId: TurnId,
+            NeedsKeyReports: needsKeyReports
+        );
 
     public bool HasGivenUp(bool isDelayed)
     {

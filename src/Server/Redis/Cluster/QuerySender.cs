@@ -91,7 +91,7 @@ internal sealed class QuerySender
 
     private async Task<RequestOutcome> SendRequestAsync(PipelineRequest pipelines)
     {
-        CommandRequest request = pipelines.ToRequest(token: null, _maxValueBytes);
+        CommandRequest request = pipelines.ToRequest(token: null, _maxValueBytes, _cluster.NeedsKeyReports);
         var wait = new CommandWait(_cluster.Reads, pipelines, _cluster.Time.GetTimestamp())
         {
             IsUnlimited = request.IsLarge,

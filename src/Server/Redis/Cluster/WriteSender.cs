@@ -173,7 +173,8 @@ internal sealed class WriteSender
 
     private async Task<RequestOutcome> SendRequestAsync(PipelineRequest pipelines)
     {
-        CommandRequest request = pipelines.ToRequest(NewToken(_recentPosition.Value), _maxValueBytes);
+        IdempotencyToken token = NewToken(_recentPosition.Value);
+        CommandRequest request = pipelines.ToRequest(token, _maxValueBytes, _cluster.NeedsKeyReports);
         KnownPrimary? primaryBefore = _primary;
         long sentAt = Time.GetTimestamp();
         var wait = new CommandWait(Outages, pipelines, sentAt) { IsUnlimited = request.IsLarge };

@@ -55,6 +55,7 @@ internal static class TrackingCommands
         Tracking tracking = session.Tracking ?? new Tracking(session.OpenMailbox(), options.IsBroadcast);
         Failure? failure = await session.Services.Tracker.AddAsync(tracking, prefixes, options.Redirect, target);
         CommandContext.RequireNoError(failure?.Text);
+        tracking.IsNoLoop = options.IsNoLoop;
         session.Tracking = tracking;
         reply.Ok();
     }
@@ -63,6 +64,7 @@ internal static class TrackingCommands
     {
         long redirect = 0;
         bool isBroadcast = false;
+        bool isNoLoop = false;
         List<string> prefixes = [];
         // The options begin after the three arguments CLIENT, TRACKING, and ON or OFF.
         for (int i = 3; i < arguments.Length; i++)
@@ -80,14 +82,17 @@ internal static class TrackingCommands
                 case "BCAST":
                     isBroadcast = true;
                     break;
-                case "OPTIN" or "OPTOUT" or "NOLOOP": // accepted and ignored
+                case "NOLOOP":
+                    isNoLoop = true;
+                    break;
+                case "OPTIN" or "OPTOUT": // accepted and ignored
                     break;
                 default:
                     throw new CommandException(Errors.Syntax);
             }
         }
 
-        return new TrackingOptions(redirect, isBroadcast, prefixes);
+        return new TrackingOptions(redirect, isBroadcast, isNoLoop, prefixes);
     }
 
     private static void Check(Session session, TrackingOptions options)
@@ -136,5 +141,5 @@ internal static class TrackingCommands
         return null;
     }
 
-    private sealed record TrackingOptions(long Redirect, bool IsBroadcast, List<string> Prefixes);
+    private sealed record TrackingOptions(long Redirect, bool IsBroadcast, bool IsNoLoop, List<string> Prefixes);
 }

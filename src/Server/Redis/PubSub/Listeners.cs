@@ -27,13 +27,16 @@ internal sealed class Listeners<T>(int maxBytes)
     public IReadOnlyCollection<string> NamesOf(T listener) =>
         _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();
 
+    public bool Contains(T listener, string name) =>
+        _byName.TryGetValue(name, out HashSet<T>? listeners) && listeners.Contains(listener);
+
     /// <summary>
     /// Adds a name for a listener. Returns false at the memory limit. Returns true if the listener has the name
     /// afterwards.
     /// </summary>
     public bool TryAdd(T listener, string name)
     {
-        if (_byName.TryGetValue(name, out HashSet<T>? listeners) && listeners.Contains(listener))
+        if (Contains(listener, name))
         {
             return true;
         }

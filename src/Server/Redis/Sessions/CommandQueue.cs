@@ -100,12 +100,14 @@ internal sealed class CommandQueue(Session session)
     }
 
     // Returns whether this process may evaluate a command on the entries of its keys. A strong read that needs only
-    // their headers, or a part of a value, is a query instead, so that no value travels.
-    private static bool IsLocalRead(QueuedCommand command)
+    // their headers, or a part of a value, is a query instead, so that no value travels. So is a read whose keys are
+    // tracked, because only a query reports the timeline, and the version of a deleted key.
+    private bool IsLocalRead(QueuedCommand command)
     {
         CommandFlags flags = command.Data!.Flags;
         bool needsWholeValues = flags.HasFlag(CommandFlags.ReadsValues) && !flags.HasFlag(CommandFlags.ReadsPart);
         return (flags & (CommandFlags.Write | CommandFlags.ReadAtPrimary)) == 0
+            && session.Tracking is not { IsBroadcast: false }
             && command.Keys.Length is > 0 and <= MultiGetRequest.MaxKeys
             && (!command.IsStrong || needsWholeValues);
     }
@@ -131,7 +133,6 @@ internal sealed class CommandQueue(Session session)
             return;
         }
 
-        OnAnswered(result, first.MayWrite);
         for (int i = 0; i < result.Results.Length; i++)
         {
             group[i].IsOverLimit = result.Results[i].IsOverLimit;
@@ -147,7 +148,6 @@ internal sealed class CommandQueue(Session session)
         PipelineOutcome outcome = await session.Pipelines.SendAsync([command.Data!], command.Wait, isLarge: true);
         if (outcome.Result is { } result)
         {
-            OnAnswered(result, command.MayWrite);
             command.Result = result.Results[0];
         }
         else if (outcome.Failure is { } failure)
@@ -158,14 +158,6 @@ internal sealed class CommandQueue(Session session)
         {
             // The other large command may do this one's work too, so the next attempt is a normal one again.
             command.IsOverLimit = false;
-        }
-    }
-
-    private void OnAnswered(PipelineResult result, bool mayHaveWritten)
-    {
-        if (result.HasManyKeys && mayHaveWritten)
-        {
-            Services.Tracker.InvalidateAll();
         }
     }
 

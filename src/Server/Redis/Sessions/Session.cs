@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -292,6 +293,11 @@ internal sealed class Session : IPipelineClient
             Mailbox = null;
         }
     }
+
+    public void OnSending(Command[] pipeline) => Services.Tracker.OnSending(Tracking, pipeline);
+
+    public void OnAnswered(Command[] pipeline, in PipelineOutcome outcome) =>
+        Services.Tracker.OnAnswered(Tracking, pipeline, outcome);
 
     public void StopTracking()
     {

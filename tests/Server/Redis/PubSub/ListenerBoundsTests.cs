@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Commands;
+using Diststore.Redis.Commands;
+using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Redis.Sessions;
 
@@ -37,14 +40,14 @@ public sealed class ListenerBoundsTests
         FakeListener greedy = new(_services),
             modest = new(_services);
         await Task.WhenAll(greedy.ExecuteAsync("CLIENT TRACKING ON"), modest.ExecuteAsync("CLIENT TRACKING ON"));
-        _services.Tracker.Track(modest.Session.Tracking!, [Name(0)]);
-        _services.Tracker.Track(greedy.Session.Tracking!, Names(1, NamesIn64MiB - 1));
+        Run(modest, CommandFlags.Read, [Name(0)]);
+        Run(greedy, CommandFlags.Read, [.. Names(1, NamesIn64MiB - 1)]);
         Assert.Equal("", greedy.TakePushes());
 
-        _services.Tracker.Track(modest.Session.Tracking!, [Name(1)]);
+        Run(modest, CommandFlags.Read, [Name(1)]);
         Assert.Equal((">2 $10 invalidate _", ""), (greedy.TakePushes(), modest.TakePushes()));
 
-        _services.Tracker.OnWritten([Name(0), Name(1)]);
+        Run(greedy, CommandFlags.Write, [Name(0), Name(1)]);
         Assert.Equal(
             ("", $"{InvalidationOf(Name(0))} {InvalidationOf(Name(1))}"),
             (greedy.TakePushes(), modest.TakePushes())
@@ -166,6 +169,15 @@ public sealed class ListenerBoundsTests
 
         Assert.All(stalled, static subscriber => Assert.True(subscriber.IsDisconnected));
         Assert.False(modest.IsDisconnected);
+    }
+
+    // Reports a command with some keys as sent and answered.
+    private static void Run(FakeListener client, CommandFlags flags, string[] keys)
+    {
+        Command[] pipeline = [new ClientCommand(Arguments: [], keys, flags)];
+        var result = new PipelineResult([new CommandResult(CommandStatus.Ok, Reply: [])], Versions: []);
+        client.Session.OnSending(pipeline);
+        client.Session.OnAnswered(pipeline, new PipelineOutcome(result));
     }
 
     private static string Name(int number) => $"{number}".PadRight(1024, 'x');

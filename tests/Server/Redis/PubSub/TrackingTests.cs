@@ -60,7 +60,7 @@ public sealed class TrackingTests
         const int Reads = 100_000; // far more replies than the buffers of the system hold
 
         Task writing = client.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode("GET v"), Reads)));
-        await other.AskAsync($"DEL {string.Join(' ', keys)}");
+        await other.AskAsync($"MSET {string.Join(" 1 ", keys)} 1");
         int replies = 0;
         for (int left = keys.Length; left > 0; )
         {
@@ -78,10 +78,10 @@ public sealed class TrackingTests
         await using RedisTestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
 
-        Assert.Equal(
-            ("_", ">[invalidate [a]]"),
-            (await client.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 a"), await client.ReadAsync())
-        );
+        Assert.Equal("_", await client.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 a"));
+        await server.RunElsewhereAsync("SET a 1");
+
+        Assert.Equal(">[invalidate [a]]", await client.ReadAsync());
     }
 
     [Fact]

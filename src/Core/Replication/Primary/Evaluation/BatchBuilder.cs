@@ -26,8 +26,6 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     // both.
     private readonly Dictionary<string, int> _referenceChanges = [];
 
-    public Guid Timeline { get; init; }
-
     /// <summary>The position of the batch's last entry so far, or the end of the log.</summary>
     public LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
 
@@ -162,7 +160,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             // timeline, or records with a higher sequence have expired.
             bool mayHaveLostRecord =
                 token.Position is not { } position
-                || position.Timeline != Timeline
+                || position.Timeline != keys.Timeline
                 || position.Sequence < expiredThrough;
             return mayHaveLostRecord ? new WriteEvaluation(WriteOutcome.PositionExpired) : null;
         }

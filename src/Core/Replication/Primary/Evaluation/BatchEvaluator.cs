@@ -118,13 +118,14 @@ internal sealed class BatchEvaluator(
         var keys = new KeySpace(states, context.UtcNow, context.Time, random)
         {
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
+            Timeline = view.Timeline,
             IsQuotaReached = usage.IsQuotaReached,
             IsBacklogFull = broker.IsFull(),
             EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
             AreLongRepliesLarge = !isLarge && context.Settings.LargeLimits is not null,
         };
-        var builder = new BatchBuilder(keys, logEnd, usage) { Timeline = view.Timeline };
+        var builder = new BatchBuilder(keys, logEnd, usage);
 
         // All writes of a batch are concurrent, so the commands may come last.
         foreach (WaitingWrite write in fitting.Where(static write => write.Request is Transaction))

@@ -25,6 +25,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
 
     private readonly long _beganAt = context.Timestamp;
     private long _replyBytes;
+    private KeyReporter? _reporter; // null until a request needs reports
 
     /// <summary>True if no further command may begin.</summary>
     public bool IsFull => keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
@@ -61,10 +62,15 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     /// </summary>
     public PipelineResult[] Evaluate(CommandRequest request)
     {
+        if (request.NeedsKeyReports)
+        {
+            _reporter ??= new KeyReporter(keys);
+        }
+
         var results = new List<PipelineResult>(request.Pipelines.Length);
         foreach (Command[] pipeline in request.Pipelines)
         {
-            results.Add(Evaluate(pipeline, request.MaxBytes));
+            results.Add(Evaluate(pipeline, request));
             if (IsFull)
             {
                 break;
@@ -92,7 +98,11 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
 
         if (versions.Count <= Command.MaxKeys)
         {
-            return result with { Versions = [.. versions] };
+            return result with
+            {
+                Versions = [.. versions],
+                Report = _reporter?.ReportOf(pipeline, result.Results.Length),
+            };
         }
 
         CommandResult[] results = [.. result.Results.Select(static command => command with { OtherKeys = null })];
@@ -103,11 +113,11 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     {
         foreach (string key in names)
         {
-            versions.Add(new KeyVersion(key, keys.Stored.GetValueOrDefault(key).Header?.Version ?? LogPosition.Zero));
+            versions.Add(new KeyVersion(key, keys.StoredVersionOf(key)));
         }
     }
 
-    private PipelineResult Evaluate(Command[] pipeline, long maxValueBytes)
+    private PipelineResult Evaluate(Command[] pipeline, CommandRequest request)
     {
         int messagesBefore = keys.Messages.Count;
         int queryReplyBytes = 0;
@@ -127,7 +137,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
                 keys.MaxWork = isQueryInBatch ? keys.Work + KeySpace.CheapWork : long.MaxValue;
             }
 
-            CommandResult result = Execute(command, maxValueBytes);
+            CommandResult result = Execute(command, request.MaxBytes);
+            _reporter?.OnExecuted(pipeline, results.Count, request.NeedsKeyReports);
             queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
             if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
             {
@@ -159,17 +170,20 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     {
         int messageIndex = keys.Messages.Count;
         keys.BeginCommand(maxValueBytes);
-        keys.ChangedKeys = command.Cost == CostClass.Script ? [] : null;
+        bool isScript = command.Cost == CostClass.Script;
+        keys.ChangedKeys = isScript || _reporter is not null ? [] : null;
         CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
-        keys.ChangedKeys?.ExceptWith(command.AllKeys);
         return result with
         {
             MessageIndex = command.IsPublish && result.Status == CommandStatus.Ok ? messageIndex : null,
             Time = hasTimeLimit ? keys.Clock.Read() : default,
-            OtherKeys = keys.ChangedKeys?.ToArray(),
+            OtherKeys = isScript ? OtherKeysOf(command) : null,
             IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
         };
     }
+
+    private string[] OtherKeysOf(Command script) =>
+        keys.ChangedKeys!.Count == 0 ? [] : [.. keys.ChangedKeys.Except(script.AllKeys)];
 
     private CommandResult Resume(ResumeTask command)
     {

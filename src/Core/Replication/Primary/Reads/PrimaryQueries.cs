@@ -103,6 +103,7 @@ internal sealed class PrimaryQueries(
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random)
         {
             Store = new MemoryReader(context.Store),
+            Timeline = primary.View.Timeline,
             QueryTimeLimit = _quick.Time,
             MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
         };
@@ -162,6 +163,7 @@ internal sealed class PrimaryQueries(
         // Another thread must not use the node's random number generator.
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
         {
+            Timeline = primary.View.Timeline,
             QueryTimeLimit = level.Time,
             Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
