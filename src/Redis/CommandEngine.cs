@@ -204,8 +204,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
                 ExecuteTransaction(exec, queuedCommands, keys, reply);
                 break;
             case ClientCommand client:
-                bool isOverQuota = isQuotaEnforced && keys.IsQuotaReached && Grows(client);
-                CommandContext.Require(!isOverQuota, Errors.DataLimitReached);
+                bool isOverQuota = isQuotaEnforced && keys.IsStoreFull && Grows(client);
+                CommandContext.Require(!isOverQuota, Errors.StoreIsFull(keys));
                 ExecuteSpec(client, keys, reply);
                 break;
             case ReadElements read:
@@ -265,9 +265,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
             RequireSpec(queued, Discarded);
         }
 
-        if (keys.IsQuotaReached && queuedCommands.Any(Grows))
+        if (keys.IsStoreFull && queuedCommands.Any(Grows))
         {
-            throw new CommandException(Discarded + Errors.DataLimitReached);
+            throw new CommandException(Discarded + Errors.StoreIsFull(keys));
         }
 
         if (!exec.Keys.Select(keys.VersionOf).SequenceEqual(exec.Versions!))

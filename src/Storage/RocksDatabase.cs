@@ -70,6 +70,9 @@ internal sealed class RocksDatabase : IDisposable
     /// </summary>
     public long Sequence => _db.Sequence;
 
+    /// <inheritdoc cref="RocksDbHandle.Budget"/>
+    public DiskBudget Budget => _db.Budget;
+
     /// <summary>The sequence of the oldest open snapshot, or <see langword="null"/> if none is open.</summary>
     public long? OldestSnapshot
     {
@@ -272,15 +275,24 @@ internal sealed class RocksDatabase : IDisposable
     /// Returns the exception for a failure. If this is the first failure, also sets <see cref="Failure"/> and reports
     /// the failure.
     /// </summary>
-    public StoreFailedException Fail(string operation, string reason, bool isDamage)
+    public StoreFailedException Fail(string operation, string reason, bool isDamage, bool isDiskFull = false)
     {
         var failure = new StoreFailedException(
             isDamage
                 ? $"the store is damaged, found while {operation}: {reason}"
                 : $"the store failed while {operation}: {reason}"
-        );
+        )
+        {
+            IsDiskFull = isDiskFull,
+        };
         if (Interlocked.CompareExchange(ref _failure, failure, null) is null)
         {
+            if (isDiskFull)
+            {
+                // Otherwise RocksDB would recover by itself once there is room, and fsync its old log again.
+                Native.rocksdb_cancel_all_background_work(_db.Handle, wait: 0);
+            }
+
             _onFailed(failure, isDamage);
         }
 
@@ -296,7 +308,7 @@ internal sealed class RocksDatabase : IDisposable
         if (error != 0)
         {
             string reason = RocksDbException.TakeMessage(error);
-            throw Fail(operation, reason, isDamage: IsCorruption(reason));
+            throw Fail(operation, reason, IsCorruption(reason), RocksDbException.IsDiskFull(reason));
         }
     }
 

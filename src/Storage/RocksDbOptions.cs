@@ -5,6 +5,9 @@ namespace Diststore.Storage;
 /// <summary>Configures RocksDB so that its memory is bounded for any number of keys.</summary>
 internal static class RocksDbOptions
 {
+    /// <summary>The number of RocksDB's own compactions that can run at the same time.</summary>
+    public const int MaxCompactions = 2;
+
     // Values of enums in RocksDB's C header, c.h.
     private const int PointInTimeRecovery = 2;
     private const int WarnLevel = 2;
@@ -13,8 +16,9 @@ internal static class RocksDbOptions
     private const int Lz4 = 4;
 
     private const uint MiB = 1 << 20;
-    private const long MinWriteBufferBytes = 32 * MiB;
-    private const long MaxWriteBufferBytes = 256 * MiB; // larger buffers would make the replay of the WAL too slow
+    private const long MaxFileBytes = 64 * MiB; // RocksDB's default
+    private const long MaxBaseLevelBytes = 256 * MiB; // RocksDB's default
+    private const int MinFilesPerCompaction = 8;
     private const int MaxOpenFiles = 512;
     private const double UnflushedBloomRatio = 0.02; // size of the Bloom filter, as a share of the write buffer
 
@@ -45,10 +49,10 @@ internal static class RocksDbOptions
         "lengths",
     ];
 
-    /// <summary>Returns the options of the whole database. The write buffers grow with the block cache.</summary>
-    public static DatabaseOptions Database(long blockCacheBytes = 0)
+    /// <summary>Returns the options of the whole database.</summary>
+    public static DatabaseOptions Database(DiskBudget? budget = null)
     {
-        ulong writeBufferBytes = TotalWriteBufferBytes(blockCacheBytes);
+        budget ??= new DiskBudget(diskBytes: long.MaxValue, blockCacheBytes: 0);
         var options = new DatabaseOptions();
         nint handle = options.Handle;
         Native.rocksdb_options_set_create_if_missing(handle, 1);
@@ -65,9 +69,9 @@ internal static class RocksDbOptions
         // WAL file; the watermark file covers that one.
         Native.rocksdb_options_set_track_and_verify_wals_in_manifest(handle, 1);
         Native.rocksdb_options_set_max_open_files(handle, MaxOpenFiles);
-        Native.rocksdb_options_set_max_total_wal_size(handle, 2 * writeBufferBytes); // limits the replay at a start
-        Native.rocksdb_options_set_db_write_buffer_size(handle, (nuint)writeBufferBytes);
-        Native.rocksdb_options_set_max_background_compactions(handle, 2);
+        Native.rocksdb_options_set_max_total_wal_size(handle, (ulong)budget.LogBytes); // limits the replay at a start
+        Native.rocksdb_options_set_db_write_buffer_size(handle, (nuint)budget.WriteBufferBytes);
+        Native.rocksdb_options_set_max_background_compactions(handle, MaxCompactions);
         Native.rocksdb_options_set_max_background_flushes(handle, 1);
         Native.rocksdb_options_set_bytes_per_sync(handle, MiB);
 
@@ -80,15 +84,19 @@ internal static class RocksDbOptions
     }
 
     /// <summary>Returns the options of each family. All families share one block cache.</summary>
-    public static DatabaseOptions[] Families(IEnumerable<ColumnFamily> families, long blockCacheBytes)
+    public static DatabaseOptions[] Families(
+        IEnumerable<ColumnFamily> families,
+        long blockCacheBytes,
+        DiskBudget budget
+    )
     {
         nint cache = Native.rocksdb_cache_create_lru((nuint)blockCacheBytes);
-        DatabaseOptions[] options = [.. families.Select(family => FamilyOptions(family, cache, blockCacheBytes))];
+        DatabaseOptions[] options = [.. families.Select(family => FamilyOptions(family, cache, budget))];
         Native.rocksdb_cache_destroy(cache); // releases only this reference; the options keep the cache alive
         return options;
     }
 
-    private static DatabaseOptions FamilyOptions(ColumnFamily family, nint cache, long blockCacheBytes)
+    private static DatabaseOptions FamilyOptions(ColumnFamily family, nint cache, DiskBudget budget)
     {
         var options = new DatabaseOptions();
         nint handle = options.Handle;
@@ -123,8 +131,15 @@ internal static class RocksDbOptions
         bool isCompressed = family is not (ColumnFamily.Pending or ColumnFamily.Changes);
         Native.rocksdb_options_set_compression(handle, isCompressed ? Lz4 : NoCompression);
         Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(handle, 1);
-        Native.rocksdb_options_set_write_buffer_size(handle, (nuint)WriteBufferBytesOf(family, blockCacheBytes));
+        Native.rocksdb_options_set_write_buffer_size(handle, (nuint)WriteBufferBytesOf(family, budget));
         Native.rocksdb_options_set_max_write_buffer_number(handle, 3);
+
+        // A compaction of the newly flushed files rewrites the whole base level, so that level is limited too.
+        long fileBytes = Math.Min(MaxFileBytes, budget.CompactionBytes / MinFilesPerCompaction);
+        long baseLevelBytes = Math.Min(MaxBaseLevelBytes, budget.CompactionBytes);
+        Native.rocksdb_options_set_max_compaction_bytes(handle, (ulong)budget.CompactionBytes);
+        Native.rocksdb_options_set_target_file_size_base(handle, (ulong)fileBytes);
+        Native.rocksdb_options_set_max_bytes_for_level_base(handle, (ulong)baseLevelBytes);
         return options;
     }
 
@@ -152,21 +167,16 @@ internal static class RocksDbOptions
         Native.rocksdb_block_based_options_destroy(tableOptions);
     }
 
-    // The limit for the write buffers of all families. Above it, RocksDB flushes the largest buffer. Larger buffers
-    // mean fewer compactions.
-    private static ulong TotalWriteBufferBytes(long blockCacheBytes) =>
-        (ulong)Math.Clamp(blockCacheBytes, MinWriteBufferBytes, MaxWriteBufferBytes);
-
     // Inserting is faster in a small buffer. This matters for the change index, because a learner's full sync inserts
     // sequences in random order.
-    private static ulong WriteBufferBytesOf(ColumnFamily family, long blockCacheBytes)
+    private static long WriteBufferBytesOf(ColumnFamily family, DiskBudget budget)
     {
-        ulong total = TotalWriteBufferBytes(blockCacheBytes);
+        long total = budget.WriteBufferBytes;
         return family switch
         {
             ColumnFamily.Entries or ColumnFamily.Values => total / 2,
             ColumnFamily.Changes => total / 8,
-            ColumnFamily.Lengths => MiB, // a scan steps over the deleted rows in the buffer
+            ColumnFamily.Lengths => Math.Min(MiB, total / 4), // a scan steps over the deleted rows in the buffer
             _ => total / 4,
         };
     }

@@ -46,6 +46,7 @@ public sealed partial class RocksStore : IStore
     private readonly CompactionPolicy _compactionPolicy;
     private readonly Compactor _compactor;
     private readonly StorageInstruments _instruments;
+    private readonly FreeSpaceMonitor _freeSpace;
     private readonly Quarantine _quarantine;
     private int _disposed;
 
@@ -75,7 +76,7 @@ public sealed partial class RocksStore : IStore
         // compaction frees, and which are about as large as their index.
         ColumnFamily[] dataFamilies = [ColumnFamily.Entries, ColumnFamily.Values, ColumnFamily.Local];
         long tableBytes = dataFamilies.Sum(_rocksDb.TableBytes) - _rocksDb.TableBytes(ColumnFamily.Tombstones);
-        _compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence);
+        _compactionPolicy = new CompactionPolicy(opened.State, tableBytes, _rocksDb.Sequence, db.Budget);
         _writer = new StoreWriter(_rocksDb, cache, _compactionPolicy, directory, _instruments, options, opened);
         _committer = new GroupCommitter(
             _writer,
@@ -85,7 +86,8 @@ public sealed partial class RocksStore : IStore
             options.TimeProvider,
             options.NodeName
         );
-        _compactor = new Compactor(_rocksDb, _compactionPolicy, _committer, _instruments, options);
+        _freeSpace = new FreeSpaceMonitor(_rocksDb, _committer, options);
+        _compactor = new Compactor(_rocksDb, _compactionPolicy, _committer, _freeSpace, options);
         _instruments.Observe(() => State);
     }
 
@@ -108,7 +110,10 @@ public sealed partial class RocksStore : IStore
     public DiskStats ReadDiskStats() => _instruments.ReadDiskStats();
 
     /// <inheritdoc/>
-    public long? RecentFreeBytes => _instruments.RecentFreeBytes;
+    public long? RecentFreeBytes => _freeSpace.RecentFreeBytes;
+
+    /// <inheritdoc/>
+    public DiskSpace RecentSpace => _freeSpace.RecentSpace;
 
     /// <summary>Opens the store in a folder, or creates one.</summary>
     /// <exception cref="StoreOpenException">The folder was not opened, and nothing in it was changed.</exception>
@@ -384,7 +389,7 @@ public sealed partial class RocksStore : IStore
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
-        return RunScanAsync(_listingScans, () => _scanner.ScanHeaders(scan));
+        return RunScanAsync(_listingScans, () => _scanner.ScanHeaders(scan, RecentSpace != DiskSpace.Enough));
     }
 
     /// <inheritdoc/>

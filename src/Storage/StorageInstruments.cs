@@ -1,5 +1,4 @@
 using System.Diagnostics.Metrics;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Stores;
 
@@ -9,12 +8,9 @@ namespace Diststore.Storage;
 internal sealed class StorageInstruments : IDisposable
 {
     private const double HighPercentile = 0.99;
-    private const long Unknown = -1;
 
     private readonly TimeProvider _time;
-    private readonly DriveInfo _disk;
-    private readonly SharedResult<long> _freeBytesRefresh;
-    private long _lastFreeBytes; // the last reading, or Unknown
+    private readonly string _path;
     private readonly Meter _meter;
     private readonly Counter<long> _batches;
     private readonly Counter<long> _fsyncs;
@@ -30,9 +26,7 @@ internal sealed class StorageInstruments : IDisposable
     {
         _time = time;
         _windowAdvancedAt = time.GetTimestamp();
-        _disk = new DriveInfo(Path.GetFullPath(path));
-        _lastFreeBytes = CurrentFreeBytes ?? Unknown;
-        _freeBytesRefresh = new(() => Task.Run(RefreshFreeBytes), TimeSpan.FromSeconds(1), time);
+        _path = path;
         _nodeTag = new("node", node);
         _meter = new Meter("Diststore.Storage");
         _batches = _meter.CreateCounter<long>("diststore.storage.batches", "{batch}", "Atomic batches written.");
@@ -55,24 +49,6 @@ internal sealed class StorageInstruments : IDisposable
         );
     }
 
-    /// <summary>
-    /// The free space of the disk in bytes as last read, or <see langword="null"/>. Starts a new reading in the
-    /// background, at most once a second. The getter does not wait for the new reading, because a disk may hang.
-    /// </summary>
-    public long? RecentFreeBytes
-    {
-        get
-        {
-            _ = _freeBytesRefresh.GetAsync();
-            long free = Volatile.Read(ref _lastFreeBytes);
-            return free >= 0 ? free : null;
-        }
-    }
-
-    private long? CurrentFreeBytes => QueryDisk(static disk => disk.AvailableFreeSpace);
-
-    private long? DiskSizeBytes => QueryDisk(static disk => disk.TotalSize);
-
     /// <summary>Adds gauges of the store's state. <paramref name="state"/> must be thread-safe.</summary>
     public void Observe(Func<StoreState> state)
     {
@@ -86,9 +62,11 @@ internal sealed class StorageInstruments : IDisposable
         );
         AddGauge("diststore.storage.data", "By", "Keys and values of applied entries.", () => state().LiveBytes);
         AddGauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () =>
-            CurrentFreeBytes
+            DiskUsage.Read(_path)?.FreeBytes
         );
-        AddGauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () => DiskSizeBytes);
+        AddGauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () =>
+            DiskUsage.Read(_path)?.SizeBytes
+        );
     }
 
     public void OnBatchWritten(long bytes)
@@ -119,12 +97,11 @@ internal sealed class StorageInstruments : IDisposable
 
         // The free space and the size are read outside the lock. Otherwise a disk that hangs would block the writer
         // thread, which takes the lock after each fsync.
-        return new DiskStats(fsyncSeconds, CurrentFreeBytes, DiskSizeBytes);
+        DiskUsage? disk = DiskUsage.Read(_path);
+        return new DiskStats(fsyncSeconds, disk?.FreeBytes, disk?.SizeBytes);
     }
 
     public void Dispose() => _meter.Dispose();
-
-    private long RefreshFreeBytes() => Interlocked.Exchange(ref _lastFreeBytes, CurrentFreeBytes ?? Unknown);
 
     // Lowers the weight of earlier fsyncs according to their age, so that the percentile reflects recent fsyncs. The
     // caller holds _lock.
@@ -134,19 +111,6 @@ internal sealed class StorageInstruments : IDisposable
         _window.Advance(_time.GetElapsedTime(_windowAdvancedAt, now).TotalSeconds);
         _fsyncLatencies.Decay(_window.OldCountsFactor);
         _windowAdvancedAt = now;
-    }
-
-    // Returns null if the disk fails, so that the other metrics are still reported.
-    private long? QueryDisk(Func<DriveInfo, long> read)
-    {
-        try
-        {
-            return read(_disk);
-        }
-        catch (IOException)
-        {
-            return null;
-        }
     }
 
     private void AddGauge(string name, string unit, string description, Func<long?> value)

@@ -244,7 +244,7 @@ internal static class StoreOpening
             return Damaged(path, e.Message, e);
         }
 
-        bool isDiskFull = e.Message.StartsWith("IO error: No space left on device", StringComparison.Ordinal);
+        bool isDiskFull = RocksDbException.IsDiskFull(e.Message);
         StoreOpenProblem problem = isDiskFull ? StoreOpenProblem.DiskFull : StoreOpenProblem.Unusable;
         return new StoreOpenException(problem, $"the data directory {path} cannot be opened: {e.Message}", e);
     }

@@ -87,6 +87,9 @@ public sealed class MemoryStore : IStore
     public long? RecentFreeBytes => null;
 
     /// <inheritdoc/>
+    public DiskSpace RecentSpace => DiskSpace.Enough;
+
+    /// <inheritdoc/>
     public DiskStats ReadDiskStats() => new(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
 
     /// <inheritdoc/>

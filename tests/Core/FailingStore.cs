@@ -59,6 +59,11 @@ internal sealed class FailingStore : IStore
     public volatile bool FailsReads;
     public volatile bool FailsWrites;
 
+    /// <summary>Whether failed writes report a full disk.</summary>
+    public volatile bool IsDiskFull;
+
+    public volatile DiskSpace Space;
+
     /// <summary>The number of reads of expired entries, of headers, and of single entries.</summary>
     public (int Expired, int Headers, int Entries) Reads =>
         (Volatile.Read(ref _expiredReads), Volatile.Read(ref _headerReads), Volatile.Read(ref _entryReads));
@@ -82,6 +87,8 @@ internal sealed class FailingStore : IStore
     public IQuarantine Quarantine => _inner.Quarantine;
 
     public long? RecentFreeBytes => _inner.RecentFreeBytes;
+
+    public DiskSpace RecentSpace => Space;
 
     public DiskStats ReadDiskStats() => _inner.ReadDiskStats();
 
@@ -245,17 +252,17 @@ internal sealed class FailingStore : IStore
         }
     }
 
-    private static async Task FailAsync(bool fails)
+    private async Task FailAsync(bool fails)
     {
         await Task.Yield();
         Fail(fails);
     }
 
-    private static void Fail(bool fails)
+    private void Fail(bool fails)
     {
         if (fails)
         {
-            throw new StoreFailedException("the medium failed");
+            throw new StoreFailedException("the medium failed") { IsDiskFull = IsDiskFull };
         }
     }
 

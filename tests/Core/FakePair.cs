@@ -6,6 +6,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
 
 namespace Diststore.Core.Tests;
 
@@ -23,6 +24,9 @@ internal sealed class FakePair : ITransport
     public MasterView? View { get; set; }
 
     public MasterId Primary { get; } = new("p", Guid.NewGuid(), Guid.NewGuid());
+
+    /// <summary>Real nodes, which answer instead of the script.</summary>
+    public List<Node> Nodes { get; } = [];
 
     public List<SyncStartRequest> Starts { get; } = [];
 
@@ -62,6 +66,11 @@ internal sealed class FakePair : ITransport
 
     public NodeApi Node(string node)
     {
+        if (Nodes.Find(real => real.Name == node) is { } found)
+        {
+            return found.Api;
+        }
+
         IAllCalls calls = DispatchProxy.Create<IAllCalls, PrimaryProxy>();
         ((PrimaryProxy)(object)calls).Pair = this;
         return NodeApi.Of(calls);

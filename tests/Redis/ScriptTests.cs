@@ -1,6 +1,7 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -273,7 +274,7 @@ public sealed class ScriptTests
         var keys = new KeySpace([], default, new TestTime(), new Random(0))
         {
             Store = store.OpenSnapshot(),
-            IsQuotaReached = true,
+            GrowthRefusal = WriteRefusal.QuotaReached,
         };
 
         keys.Put("own/a", [1]);

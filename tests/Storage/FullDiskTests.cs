@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
+using Diststore.Tests.Common;
 
 namespace Diststore.Storage.Tests;
 
@@ -30,16 +31,21 @@ public sealed class FullDiskTests
                 store.FillAsync(10_000_000, valueBytes: 2000, perBatch: 100)
             );
             answered = store.State.Last;
-            Assert.Contains("space", e.ToString(), StringComparison.OrdinalIgnoreCase);
+            Assert.True(e.IsDiskFull, e.ToString());
             Assert.NotNull(store.Failure);
-            await Assert.ThrowsAsync<StoreFailedException>(async () =>
+            Assert.Equal(DiskSpace.Full, store.RecentSpace);
+
+            // With room, the store may be reopened. Until then it stays failed.
+            File.Delete(ballast);
+            await Eventually.TrueAsync(() => store.RecentSpace == DiskSpace.Enough);
+            StoreFailedException later = await Assert.ThrowsAsync<StoreFailedException>(async () =>
                 await store.AppendAsync(1, StoreWrites.Next(answered, ("x", "1")))
             );
+            Assert.True(later.IsDiskFull, later.ToString());
             Assert.Equal("1", (await store.ReadAsync("first")).Text());
             Assert.Equal(answered, store.State.Last);
         }
 
-        File.Delete(ballast);
         await using (RocksStore again = RocksStore.Open(options))
         {
             Assert.True(again.State.Last >= answered, $"{again.State.Last} < {answered}");

@@ -1,3 +1,5 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication;
 
@@ -9,17 +11,29 @@ namespace Diststore.Core.Nodes;
 /// <param name="onFailed">Called once, when the node has stopped because of an error.</param>
 internal sealed class NodeFailure(NodeContext context, RoleManager roleManager, Action<Exception> onFailed)
 {
+    private static readonly TimeSpan RoomCheckPeriod = TimeSpan.FromSeconds(1);
+
     private volatile bool _hasFailed;
+    private bool _isWaitingForRoom;
 
     /// <summary>True if the node has stopped because of an error. Thread-safe.</summary>
     public bool HasFailed => _hasFailed;
 
+    // True if this node is an in-sync master, and the newest view does not change its role.
+    private bool KeepsRole =>
+        roleManager.Role.IsInSyncMaster() && roleManager.Views.Newest?.RoleOf(context.Self) == roleManager.Role;
+
     /// <summary>
-    /// The last in-sync master cannot hand over its role, so it goes on read-only. Any other node stops.
+    /// A master whose disk is full goes on read-only until one of the masters has room. After any other failure, only
+    /// the last in-sync master goes on read-only, because it cannot hand over its role. All other nodes stop.
     /// </summary>
     public void OnWriteFailed(StoreFailedException reason)
     {
-        if (roleManager.Primary?.TryContinueReadOnly(reason) != true)
+        if (!reason.IsDiskFull && roleManager.Primary is { State: { HasEnded: false, View.OtherInSync: false } } last)
+        {
+            last.ContinueReadOnly(reason);
+        }
+        else
         {
             OnError(reason);
         }
@@ -28,16 +42,19 @@ internal sealed class NodeFailure(NodeContext context, RoleManager roleManager, 
     /// <summary>Handles an error that a part of the node has reported through <see cref="NodeContext.Fail"/>.</summary>
     public void OnError(Exception reason)
     {
-        // The store of a read-only primary has already failed to write, so further store failures are only logged.
-        bool isReadOnlyPrimary =
-            roleManager.Primary is { State.HasStoreFailed: true } && roleManager.Views.Newest?.Primary == context.Self;
-        if (reason is StoreFailedException && isReadOnlyPrimary)
+        if (reason is StoreFailedException { IsDiskFull: true } diskFull && KeepsRole)
         {
-            context.Log.OperationFailed(reason.Message);
-            return;
+            OnDiskFull(diskFull);
         }
-
-        Stop(reason);
+        else if (reason is StoreFailedException && KeepsRole && roleManager.Primary is { State.HasStoreFailed: true })
+        {
+            // The store of a read-only primary has already failed to write, so further store failures are only logged.
+            context.Log.OperationFailed(reason.Message);
+        }
+        else
+        {
+            Stop(reason);
+        }
     }
 
     /// <summary>
@@ -55,5 +72,40 @@ internal sealed class NodeFailure(NodeContext context, RoleManager roleManager, 
         roleManager.Stop();
         context.Stop();
         onFailed(reason);
+    }
+
+    // The disks of both masters tend to fill at the same time, and a node that has stopped cannot open its store
+    // without room. So the secondary stays too: the primary needs its confirmations for reads.
+    private void OnDiskFull(StoreFailedException reason)
+    {
+        roleManager.Primary?.ContinueReadOnly(reason);
+        if (!_isWaitingForRoom)
+        {
+            _isWaitingForRoom = true;
+            context.RunInBackground(StopWhenWritesCanResumeAsync(reason));
+        }
+    }
+
+    // The host restarts a stopped node, and reopens its store. The failed store itself is never written again, because
+    // a repeated fsync can report success for data that the first one has lost.
+    private async Task StopWhenWritesCanResumeAsync(StoreFailedException reason)
+    {
+        while (context.Store.RecentSpace == DiskSpace.Full && !await HasOtherMasterRoomAsync())
+        {
+            await context.Delay(RoomCheckPeriod);
+        }
+
+        Stop(reason);
+    }
+
+    private async Task<bool> HasOtherMasterRoomAsync()
+    {
+        if (roleManager.Views.Newest?.InSyncSet.FirstOrDefault(master => master != context.Self) is not { } other)
+        {
+            return false;
+        }
+
+        PingReply? reply = await context.CallAsync(other.Name, static node => node.Peer.PingAsync(write: false));
+        return reply is { Disk.Space: not DiskSpace.Full };
     }
 }

@@ -56,13 +56,16 @@ internal sealed class LocalOnlyEntries(NodeContext context)
         _changesInProgress++;
         try
         {
-            WriteOutcome outcome = await context.Store.PutLocalOnlyAsync(entry, context.Settings.LocalMaxBytes);
+            bool isDiskLow = context.IsDiskLow;
+            long maxBytes = isDiskLow ? 0 : context.Settings.LocalMaxBytes;
+            WriteOutcome outcome = await context.Store.PutLocalOnlyAsync(entry, maxBytes);
             if (outcome == WriteOutcome.OverQuota)
             {
                 const string Full =
                     "this node's local-only entries would exceed Data:LocalMaxBytes: "
                     + "delete some, or raise that setting";
-                return new WriteResult(outcome, Version: default, name, Full);
+                const string DiskLow = "this node's disk is nearly full: free space";
+                return new WriteResult(outcome, Version: default, name, isDiskLow ? DiskLow : Full);
             }
 
             await WaitUntilVisibleToReadsAsync();

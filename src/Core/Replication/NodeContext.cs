@@ -36,6 +36,9 @@ internal sealed class NodeContext
 
     public required DiskMonitor Disk { get; init; }
 
+    /// <summary>True if the free space of this node's disk is below its reserve. Thread-safe.</summary>
+    public bool IsDiskLow => Store.RecentSpace != DiskSpace.Enough;
+
     public StoreState State => Store.State;
 
     public IQuarantine Quarantine => Store.Quarantine;

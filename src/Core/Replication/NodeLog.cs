@@ -43,7 +43,7 @@ internal static partial class NodeLog
     [LoggerMessage(
         10,
         LogLevel.Error,
-        "The store has failed. As the last in-sync master this node refuses writes and still serves reads"
+        "The store has failed. Until another master can take over, this node refuses writes and still serves reads"
     )]
     public static partial void StoreFailed(this ILogger log, Exception reason);
 

@@ -1,4 +1,5 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Replication;
@@ -22,7 +23,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         private set => _newest = value;
     }
 
-    /// <summary>The view that this node acts in. The node's store has persisted this view.</summary>
+    /// <summary>The view that this node acts in. The node's store has persisted it, unless its disk is full.</summary>
     public MasterView? Active
     {
         get => _active;
@@ -112,7 +113,16 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
 
     private async Task AdoptInStoreAsync(MasterView view)
     {
-        await context.Store.AdoptAsync(view, view.RoleOf(context.Self) == NodeRole.Primary);
+        try
+        {
+            await context.Store.AdoptAsync(view, view.RoleOf(context.Self) == NodeRole.Primary);
+        }
+        catch (StoreFailedException exception) when (exception.IsDiskFull && StaysPrimaryAloneIn(view))
+        {
+            // The node needs the view to serve reads. Its store accepts no more writes, so nothing is acknowledged in
+            // this view, and a restart may forget it.
+        }
+
         MasterView? former = Active;
         if (former is null || view.Epoch > former.Epoch)
         {
@@ -120,4 +130,10 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
             onActiveChanged(former);
         }
     }
+
+    private bool StaysPrimaryAloneIn(MasterView view) =>
+        Role == NodeRole.Primary
+        && view.Primary == context.Self
+        && view.Timeline == Active!.Timeline
+        && !view.OtherInSync;
 }

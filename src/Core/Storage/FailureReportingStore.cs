@@ -36,6 +36,8 @@ internal sealed class FailureReportingStore(
 
     public long? RecentFreeBytes => inner.RecentFreeBytes;
 
+    public DiskSpace RecentSpace => inner.RecentSpace;
+
     public DiskStats ReadDiskStats() => inner.ReadDiskStats();
 
     public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>

@@ -22,9 +22,9 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
 
     /// <summary>
     /// Reads a page from the snapshot with this id, or from a new snapshot if none has the id. Keeps the snapshot if
-    /// more pages follow.
+    /// more pages follow, and <paramref name="mayKeep"/> is true.
     /// </summary>
-    public HeaderPage Read(Guid id, Func<T> create, Func<T, HeaderPage> read)
+    public HeaderPage Read(Guid id, Func<T> create, Func<T, HeaderPage> read, bool mayKeep = true)
     {
         T snapshot = Take(id) ?? create();
         HeaderPage? page = null;
@@ -35,8 +35,8 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
         }
         finally
         {
-            // The read has failed, or this was the last page.
-            if (page?.Next is null)
+            // Next is null if the read has failed, or this was the last page.
+            if (page?.Next is null || !mayKeep)
             {
                 release(snapshot);
             }

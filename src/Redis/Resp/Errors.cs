@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
 
 namespace Diststore.Redis.Resp;
 
@@ -18,14 +19,17 @@ internal static class Errors
     public const string DamagedCollection =
         "ERR a page of this key is missing or damaged; restore a backup, or remove the key with DEL";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
-
-    /// <summary>The cluster has no room for more data. The first words are those of Redis.</summary>
-    public const string DataLimitReached =
-        "OOM command not allowed when used memory > 'maxmemory': the data has reached Data:MaxBytes";
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
 
+    private const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': ";
     private const int MaxQuotedBytes = 128;
     private const int MaxQuotedArguments = 4;
+
+    /// <summary>Returns the error for a write that finds no room. The first words are those of Redis.</summary>
+    public static string StoreIsFull(KeySpace keys) =>
+        keys.GrowthRefusal == WriteRefusal.DiskLow
+            ? OutOfMemory + RefusalText.DiskLow
+            : OutOfMemory + "the data has reached Data:MaxBytes";
 
     /// <summary>Returns the error for an unexpected exception.</summary>
     public static string Internal(Exception exception) =>

@@ -1,10 +1,12 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Paxos;
 using Diststore.Grains.Events;
 using Diststore.Server.Settings;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
+using Diststore.Storage.Files;
 
 namespace Diststore.Silo.Hosting;
 
@@ -19,6 +21,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private static readonly TimeSpan MinRestartPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan MaxRestartPause = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan SteadyUptime = TimeSpan.FromMinutes(1);
+
+    // The longest pause after a full disk, so that writes resume within 30 s once there is room.
+    private static readonly TimeSpan MaxPauseOnFullDisk = TimeSpan.FromSeconds(10);
 
     // If the wait for the voters takes longer, the outage server starts.
     private static readonly TimeSpan OutageServerDelay = TimeSpan.FromMilliseconds(500);
@@ -138,7 +143,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 return;
             }
 
-            pause = NextPause(pause, _time.GetElapsedTime(startedAt));
+            pause = NextPause(pause, _time.GetElapsedTime(startedAt), failure);
             _notRunningReason =
                 $"{_settings.Node.Name} is down and tries to start again at least every "
                 + $"{MaxRestartPause.TotalSeconds} s: {failure.Message}";
@@ -310,14 +315,19 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
-    private static TimeSpan NextPause(TimeSpan lastPause, TimeSpan uptime)
+    private static TimeSpan NextPause(TimeSpan lastPause, TimeSpan uptime, Exception failure)
     {
         if (lastPause == TimeSpan.Zero || uptime > SteadyUptime)
         {
             return MinRestartPause;
         }
 
-        return lastPause * 2 < MaxRestartPause ? lastPause * 2 : MaxRestartPause;
+        bool isDiskFull =
+            failure
+            is StoreFailedException { IsDiskFull: true }
+                or StoreOpenException { Problem: StoreOpenProblem.DiskFull };
+        TimeSpan maxPause = isDiskFull ? MaxPauseOnFullDisk : MaxRestartPause;
+        return lastPause * 2 < maxPause ? lastPause * 2 : maxPause;
     }
 
     // Returns the first line of the innermost exception's message.

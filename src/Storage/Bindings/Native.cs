@@ -120,6 +120,9 @@ internal static unsafe partial class Native
     public static partial void rocksdb_disable_manual_compaction(nint db);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_cancel_all_background_work(nint db, byte wait);
+
+    [LibraryImport(Library)]
     public static partial nint rocksdb_compactoptions_create();
 
     [LibraryImport(Library)]
@@ -284,6 +287,15 @@ internal static unsafe partial class Native
 
     [LibraryImport(Library)]
     public static partial void rocksdb_options_set_max_write_buffer_number(nint options, int value);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_options_set_max_compaction_bytes(nint options, ulong value);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_options_set_target_file_size_base(nint options, ulong value);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_options_set_max_bytes_for_level_base(nint options, ulong value);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_options_set_level0_file_num_compaction_trigger(nint options, int value);

@@ -11,13 +11,17 @@ internal sealed unsafe class RocksDbHandle : IDisposable
     private readonly nint[] _families; // native handles, indexed by ColumnFamily
     private readonly RocksDbReadOptions _readOptions = new();
 
-    private RocksDbHandle(nint handle, nint[] families)
+    private RocksDbHandle(nint handle, nint[] families, DiskBudget budget)
     {
         Handle = handle;
+        Budget = budget;
         _families = families;
     }
 
     public nint Handle { get; private set; }
+
+    /// <summary>The sizes with which the database was opened.</summary>
+    public DiskBudget Budget { get; }
 
     /// <summary>
     /// RocksDB's own sequence number of its last write. This number is unrelated to the sequence of a log position.
@@ -40,8 +44,9 @@ internal sealed unsafe class RocksDbHandle : IDisposable
     // The families are the first ones, in the order of their numbers.
     private static RocksDbHandle Open(string path, long blockCacheBytes, bool isReadOnly, ColumnFamily[] families)
     {
-        using DatabaseOptions databaseOptions = RocksDbOptions.Database(blockCacheBytes);
-        DatabaseOptions[] familyOptions = RocksDbOptions.Families(families, blockCacheBytes);
+        DiskBudget budget = DiskBudget.Of(path, blockCacheBytes);
+        using DatabaseOptions databaseOptions = RocksDbOptions.Database(budget);
+        DatabaseOptions[] familyOptions = RocksDbOptions.Families(families, blockCacheBytes, budget);
         string[] names = RocksDbOptions.Names[..families.Length];
         nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
         nint[] familyHandles = new nint[families.Length]; // the native call below fills this array
@@ -79,7 +84,7 @@ internal sealed unsafe class RocksDbHandle : IDisposable
 
         Array.ForEach(familyOptions, static options => options.Dispose());
         RocksDbException.ThrowIf(error);
-        return new RocksDbHandle(db, familyHandles);
+        return new RocksDbHandle(db, familyHandles, budget);
     }
 
     /// <summary>Opens a database for reading. Returns <see langword="null"/> if it cannot be opened.</summary>
@@ -178,6 +183,10 @@ internal sealed unsafe class RocksDbHandle : IDisposable
 
 internal sealed class RocksDbException(string message) : Exception(message)
 {
+    /// <summary>Returns whether the text of an error says that the disk has no space left (ENOSPC).</summary>
+    public static bool IsDiskFull(string message) =>
+        message.StartsWith("IO error: No space left on device", StringComparison.Ordinal);
+
     /// <summary>
     /// Throws if <paramref name="error"/> points to the native text of an error, and frees that text.
     /// </summary>

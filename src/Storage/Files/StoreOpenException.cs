@@ -38,16 +38,16 @@ public sealed class StoreOpenException(StoreOpenProblem problem, string message,
     /// <summary>Creates the exception for a failed access to the folder.</summary>
     /// <param name="failure">A description of the failure, without the reason.</param>
     /// <param name="error">The reason.</param>
-    public static StoreOpenException Of(string failure, Exception error)
-    {
-        // The codes of a full disk and an exhausted quota on Linux, then on Windows.
-        bool isDiskFull = error is IOException { HResult: 28 or 122 or unchecked((int)0x80070070) };
-        return new StoreOpenException(
-            isDiskFull ? StoreOpenProblem.DiskFull : StoreOpenProblem.Unusable,
+    public static StoreOpenException Of(string failure, Exception error) =>
+        new(
+            IsDiskFull(error) ? StoreOpenProblem.DiskFull : StoreOpenProblem.Unusable,
             $"{failure}: {error.Message}",
             error
         );
-    }
+
+    /// <summary>Returns true for the codes of a full disk and an exhausted quota on Linux, and on Windows.</summary>
+    internal static bool IsDiskFull(Exception error) =>
+        error is IOException { HResult: 28 or 122 or unchecked((int)0x80070070) };
 
     /// <summary>Creates the exception for a data directory that another process has locked.</summary>
     internal static StoreOpenException InUse(string path, Exception error) =>

@@ -88,12 +88,19 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         return new KeyPage(entries.DrainToImmutable(), hasMore, state.Applied, state.CompactedThrough);
     }
 
-    public HeaderPage ScanHeaders(HeaderScan scan)
+    public HeaderPage ScanHeaders(HeaderScan scan, bool isDiskLow)
     {
         if (scan.Snapshot is { } snapshotId)
         {
-            // All pages of this listing share one snapshot. Read calls rocksDb.Snapshot to create it.
-            return snapshots.Read(snapshotId, rocksDb.Snapshot, shared => ScanHeaders(scan, shared));
+            // All pages of this listing share one snapshot. Read calls rocksDb.Snapshot to create it. But the
+            // snapshot of a flush keeps all values that the flush deletes, and a low disk needs their space. The flush
+            // then needs no snapshot to end, because new keys are refused.
+            return snapshots.Read(
+                snapshotId,
+                rocksDb.Snapshot,
+                shared => ScanHeaders(scan, shared),
+                mayKeep: !isDiskLow
+            );
         }
 
         using Snapshot snapshot = rocksDb.Snapshot();

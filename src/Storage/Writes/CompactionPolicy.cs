@@ -4,20 +4,18 @@ namespace Diststore.Storage.Writes;
 
 /// <summary>
 /// Decides when the <see cref="Compactor"/> runs: once the live bytes have fallen to half of their peak, and by at
-/// least <see cref="MinFreedBytes"/>. So a compaction never rewrites more live bytes than were deleted. Sequences are
-/// those of RocksDB. Thread-safe.
+/// least <see cref="MinFreedBytes"/>. So a compaction never rewrites more live bytes than were deleted, unless the disk
+/// is low. Sequences are those of RocksDB. Thread-safe.
 /// </summary>
 internal sealed class CompactionPolicy
 {
-    public const long MinFreedBytes = 64 << 20;
-
     // The approximate size of an entry on disk besides its key and value: the header of its row, and its index rows.
     private const int EntryOverheadBytes = 100;
 
-    // Stays free for the writes that arrive during a compaction.
-    private const long ReserveBytes = 64 << 20;
+    private const long MinFreedBytesOfLargeDisk = 64 << 20;
 
-    private readonly Lock _lock = new(); // guards all other fields
+    private readonly DiskBudget _budget;
+    private readonly Lock _lock = new(); // guards the fields below
     private long _peakBytes; // the most live bytes since a compaction last became due
     private long? _dueSince;
 
@@ -25,8 +23,9 @@ internal sealed class CompactionPolicy
     /// Starts with the state of a store that was just opened. The peak is not stored, so this estimates it from the
     /// size of the entries' table files. Otherwise a restart after the deletes would keep the space for good.
     /// </summary>
-    public CompactionPolicy(StoreState state, long tableBytes, long sequence)
+    public CompactionPolicy(StoreState state, long tableBytes, long sequence, DiskBudget budget)
     {
+        _budget = budget;
         _peakBytes = tableBytes - OverheadBytes(state);
         OnWritten(state.LiveBytes, sequence);
     }
@@ -43,6 +42,8 @@ internal sealed class CompactionPolicy
         }
     }
 
+    private long MinFreedBytes => Math.Min(MinFreedBytesOfLargeDisk, _budget.CompactionBytes);
+
     /// <summary>Returns whether a compaction is due, and must wait for the snapshot with this sequence.</summary>
     public bool WaitsFor(long snapshot)
     {
@@ -57,12 +58,26 @@ internal sealed class CompactionPolicy
     /// <param name="tombstoneIndexBytes">The size of the tombstone index. The tombstones take up to twice that.</param>
     /// <param name="bufferBytes">The size of the write buffers, which are flushed first.</param>
     /// <param name="isSnapshotOpen">True if a snapshot may keep values that were deleted after it.</param>
-    public long RequiredFreeBytes(StoreState state, long tombstoneIndexBytes, long bufferBytes, bool isSnapshotOpen)
+    /// <param name="isDiskLow">
+    /// True if only the room for single steps is required. That is not enough if a backup begins during the compaction
+    /// and keeps the old files. But on a low disk, the room for all new files would never come.
+    /// </param>
+    public long RequiredFreeBytes(
+        StoreState state,
+        long tombstoneIndexBytes,
+        long bufferBytes,
+        bool isSnapshotOpen,
+        bool isDiskLow
+    )
     {
         lock (_lock)
         {
             long keptBytes = isSnapshotOpen ? _peakBytes : state.LiveBytes;
-            return keptBytes + OverheadBytes(state) + (2 * tombstoneIndexBytes) + bufferBytes + ReserveBytes;
+            keptBytes += OverheadBytes(state) + (2 * tombstoneIndexBytes);
+            long newFileBytes = isDiskLow ? _budget.RoomToCompact(keptBytes) : keptBytes;
+
+            // The writes that arrive during the compaction need room too.
+            return newFileBytes + bufferBytes + _budget.WriteBufferBytes;
         }
     }
 
@@ -73,6 +88,21 @@ internal sealed class CompactionPolicy
         {
             _peakBytes = Math.Max(_peakBytes, liveBytes);
             if (liveBytes <= _peakBytes / 2 && _peakBytes - liveBytes >= MinFreedBytes)
+            {
+                _peakBytes = liveBytes;
+                _dueSince = sequence;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Makes a compaction due after smaller deletes too. A low disk refuses the writes that would make RocksDB compact.
+    /// </summary>
+    public void OnDiskLow(long liveBytes, long sequence)
+    {
+        lock (_lock)
+        {
+            if (_dueSince is null && _peakBytes - liveBytes >= MinFreedBytes)
             {
                 _peakBytes = liveBytes;
                 _dueSince = sequence;

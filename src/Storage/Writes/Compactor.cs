@@ -1,4 +1,4 @@
-using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Stores;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Storage.Writes;
@@ -15,7 +15,7 @@ internal sealed partial class Compactor : IDisposable
     private readonly RocksDatabase _rocksDb;
     private readonly CompactionPolicy _policy;
     private readonly GroupCommitter _committer;
-    private readonly StorageInstruments _instruments;
+    private readonly FreeSpaceMonitor _freeSpace;
     private readonly RocksStoreOptions _options;
     private readonly PeriodicTimer _timer;
     private readonly Task _loop;
@@ -26,14 +26,14 @@ internal sealed partial class Compactor : IDisposable
         RocksDatabase rocksDb,
         CompactionPolicy policy,
         GroupCommitter committer,
-        StorageInstruments instruments,
+        FreeSpaceMonitor freeSpace,
         RocksStoreOptions options
     )
     {
         _rocksDb = rocksDb;
         _policy = policy;
         _committer = committer;
-        _instruments = instruments;
+        _freeSpace = freeSpace;
         _options = options;
         _timer = new PeriodicTimer(CheckPeriod, options.TimeProvider);
         _loop = Task.Run(RunAsync); // not on the caller's scheduler
@@ -54,6 +54,11 @@ internal sealed partial class Compactor : IDisposable
         {
             while (await _timer.WaitForNextTickAsync() && _rocksDb.Failure is null)
             {
+                if (_freeSpace.RecentSpace != DiskSpace.Enough)
+                {
+                    _policy.OnDiskLow(_committer.State.LiveBytes, _rocksDb.Sequence);
+                }
+
                 long startedAt = _options.TimeProvider.GetTimestamp();
                 if (_policy.IsDue && await CompactOnOwnThreadAsync())
                 {
@@ -106,17 +111,19 @@ internal sealed partial class Compactor : IDisposable
     // A compaction that fills the disk would fail the store.
     private bool HasRoom()
     {
+        bool isDiskLow = _freeSpace.Measure() != DiskSpace.Enough;
         long required = _policy.RequiredFreeBytes(
             _committer.State,
             _rocksDb.TableBytes(ColumnFamily.Tombstones) + _rocksDb.BufferBytes(ColumnFamily.Tombstones),
             Enum.GetValues<ColumnFamily>().Sum(_rocksDb.BufferBytes),
-            isSnapshotOpen: _rocksDb.OldestSnapshot is not null
+            isSnapshotOpen: _rocksDb.OldestSnapshot is not null,
+            isDiskLow
         );
-        DiskStats disk = _instruments.ReadDiskStats();
-        bool hasRoom = disk.FreeBytes >= required;
+        long? freeBytes = _freeSpace.RecentFreeBytes;
+        bool hasRoom = freeBytes >= required;
         if (!hasRoom && !_hasReportedNoRoom)
         {
-            LogNoRoom(_options.Logger, _options.Path, required, disk.FreeBytes);
+            LogNoRoom(_options.Logger, _options.Path, required, freeBytes);
         }
 
         _hasReportedNoRoom = !hasRoom;
@@ -140,7 +147,7 @@ internal sealed partial class Compactor : IDisposable
     [LoggerMessage(
         23,
         LogLevel.Error,
-        "The store in {Path} no longer frees the space of deleted keys. A compaction failed. Restart the node"
+        "The store in {Path} no longer frees the space of deleted keys. A compaction failed"
     )]
     private static partial void LogEnded(ILogger logger, Exception exception, string path);
 }

@@ -195,7 +195,7 @@ internal sealed class GroupCommitter : IDisposable
             return failure;
         }
 
-        return _rocksDb.Fail(action, exception.ToString(), isDamage: false);
+        return _rocksDb.Fail(action, exception.ToString(), isDamage: false, StoreOpenException.IsDiskFull(exception));
     }
 
     private void FsyncAndComplete()

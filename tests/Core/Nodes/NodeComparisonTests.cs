@@ -1,6 +1,7 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Tests.Nodes;
@@ -22,7 +23,6 @@ public sealed class NodeComparisonTests
         );
 
     [Theory]
-    [InlineData(0, 0, true, "n1: its disk is full")]
     [InlineData(1 << 25, 0, true, "n1: its disk has less room than the masters' data takes")]
     [InlineData(1 << 25, 1 << 30, true, "")] // it has the data already
     [InlineData(1 << 25, 0, false, "")]
@@ -47,6 +47,13 @@ public sealed class NodeComparisonTests
                 ])
                 .Split(", so")[0]
         );
+
+    [Theory]
+    [InlineData(DiskSpace.Enough, "")]
+    [InlineData(DiskSpace.Low, "n0: its disk is nearly full")]
+    [InlineData(DiskSpace.Full, "n0: its disk is full")]
+    public void A_node_below_its_reserve_is_named(DiskSpace space, string expected) =>
+        Assert.Equal(expected, Warnings([Node(0) with { Disk = new DiskReport(Space: space) }]).Split(", so")[0]);
 
     [Theory]
     [InlineData(3, 1, 0, "n0: this is the only voter of 3 nodes")]

@@ -1,6 +1,7 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Replication;
@@ -172,7 +173,7 @@ public sealed class BatchBuilderTests
     public void At_the_quota_only_transactions_that_grow_the_data_are_refused()
     {
         Hold("text", "9");
-        _limits = new StoreUsage(IsQuotaReached: true, default, default);
+        _limits = new StoreUsage(WriteRefusal.QuotaReached, default, default);
         Refused(WriteOutcome.OverQuota, new Transaction([new Write("text", null), new Write("a", new byte[5])], []));
         Refused(WriteOutcome.OverQuota, Transaction.Of(Add("text", 1)));
         Assert.All([Add("text", -1), Touch("text", null), new Write("text", [1])], write =>
@@ -284,7 +285,7 @@ public sealed class BatchBuilderTests
         Assert.Equal(["n", token.Key], batch!.Entries.Select(static entry => entry.Key));
 
         // Its condition no longer holds and the quota is reached, but it was done before.
-        _limits = new StoreUsage(IsQuotaReached: true, new(IsFull: true, ExpiredThrough: 11), default);
+        _limits = new StoreUsage(WriteRefusal.QuotaReached, new(IsFull: true, ExpiredThrough: 11), default);
         (WriteEvaluation again, Batch? nothing) = Evaluate(request);
         Assert.Null(nothing);
         Assert.True(again.IsReplay);
@@ -301,7 +302,7 @@ public sealed class BatchBuilderTests
     {
         Transaction request = Transaction.Of(Add("n", 5), Token(1));
         Evaluate(request);
-        _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: false, ExpiredThrough: 12), default);
+        _limits = new StoreUsage(WriteRefusal.None, new(IsFull: false, ExpiredThrough: 12), default);
 
         Refused(WriteOutcome.PositionExpired, request);
         Refused(WriteOutcome.PositionExpired, request.WithPosition(new(Guid.Empty, 11)));
@@ -338,7 +339,7 @@ public sealed class BatchBuilderTests
     [Fact]
     public void At_the_limit_of_records_a_repeat_is_not_refused_for_its_condition()
     {
-        _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: true, ExpiredThrough: 0), default);
+        _limits = new StoreUsage(WriteRefusal.None, new(IsFull: true, ExpiredThrough: 0), default);
         Transaction first = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(1));
 
         Refused(WriteOutcome.Busy, first.As(Attempt.Repeat));
@@ -356,12 +357,12 @@ public sealed class BatchBuilderTests
     [Fact]
     public void At_the_limit_of_idempotency_records_only_requests_with_a_key_are_refused()
     {
-        _limits = new StoreUsage(IsQuotaReached: false, new(IsFull: true, ExpiredThrough: 0), default);
+        _limits = new StoreUsage(WriteRefusal.None, new(IsFull: true, ExpiredThrough: 0), default);
         Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
         Assert.Equal(WriteOutcome.Created, Evaluate(Transaction.Of(Add("n", 5))).Evaluation.Status);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), ShortToken(2))).Evaluation.Status);
 
-        _limits = new StoreUsage(IsQuotaReached: false, default, new(IsFull: true, ExpiredThrough: 0));
+        _limits = new StoreUsage(WriteRefusal.None, default, new(IsFull: true, ExpiredThrough: 0));
         Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), ShortToken(3))).Evaluation.Status);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
     }
@@ -376,7 +377,7 @@ public sealed class BatchBuilderTests
         Assert.NotEqual(key, SystemKeys.ShortIdempotencyRecord(Token(2).Key));
 
         _limits = new StoreUsage(
-            IsQuotaReached: false,
+            WriteRefusal.None,
             new(IsFull: false, ExpiredThrough: 99),
             new(IsFull: false, ExpiredThrough: 11)
         );
@@ -384,7 +385,7 @@ public sealed class BatchBuilderTests
         Transaction other = request with { IdempotencyToken = ShortToken(1) with { Fingerprint = new byte[32] } };
         Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
 
-        _limits = new StoreUsage(IsQuotaReached: false, default, new(IsFull: false, ExpiredThrough: 12));
+        _limits = new StoreUsage(WriteRefusal.None, default, new(IsFull: false, ExpiredThrough: 12));
         Refused(WriteOutcome.PositionExpired, request);
         Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(2))).Evaluation.Status);
     }
@@ -548,7 +549,7 @@ public sealed class BatchBuilderTests
         var keys = new KeySpace(_newest, Now, TimeProvider.System, new Random(0))
         {
             FirstPosition = new LogPosition(Epoch, Before.Sequence + 1),
-            IsQuotaReached = _limits.IsQuotaReached,
+            GrowthRefusal = _limits.GrowthRefusal,
         };
         return new BatchBuilder(keys, Before, _limits);
     }

@@ -211,30 +211,25 @@ public sealed class DiskTests
                 },
             }
         );
-        var acknowledged = new List<string>();
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         Assert.Equal("node-02", view.Secondary);
-        for (int i = 0; i < 400; i++)
-        {
-            await cluster[1].Http.PostUntilDoneAsync($"{i}", Damage.ValueOf($"{i}"), cluster.Tails);
-            acknowledged.Add($"{i}");
-        }
 
-        ClusterView after = await cluster[1].Http.ClusterAsync();
-        Assert.True(
-            after.Epoch > view.Epoch && after.Primary == "node-01" && after.Masters.Count == 0,
-            $"{view} then {after}\n{cluster.Tails()}"
+        await SmallDisk.OverflowAsync([disk], cluster[1].Http, async () =>
+            (await cluster[1].Http.ClusterAsync()).Epoch > view.Epoch
         );
-        Assert.All(acknowledged, key => Assert.Equal(Damage.ValueOf(key), cluster[1].Http.GetAsync(key).Result.Text));
+
+        await cluster[1].Http.PutUntilDoneAsync("after", "1", cluster.Tails);
+        ClusterView after = await cluster[1].Http.ClusterAsync();
+        Assert.True(after.Primary == "node-01" && after.Masters.Count == 0, $"{view} then {after}\n{cluster.Tails()}");
+        await SmallDisk.HoldsAsync(cluster[1].Http);
     }
 
     [SkippableFact, Trait("Category", "long")]
     public async Task A_node_on_a_full_disk_says_so_and_starts_when_there_is_space()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
-        string ballast = Path.Combine(disk.Path, "ballast");
-        Fill(ballast);
+        disk.Fill();
         using var silo = new OneSilo($"Data:Path={Path.Combine(disk.Path, "data")}");
         using ChildProcess process = silo.Start();
         const string Reason = "No space left on device";
@@ -261,7 +256,7 @@ public sealed class DiskTests
             () => process.Tail()
         );
 
-        File.Delete(ballast);
+        disk.Free();
         await Readiness.WaitAsync("the node", silo.Http, process);
         await silo.Http.PostUntilDoneAsync("key", "2", () => process.Tail());
     }
@@ -281,26 +276,6 @@ public sealed class DiskTests
             Deadline,
             () => process.Tail()
         );
-
-    private static void Fill(string path)
-    {
-        using FileStream file = File.OpenWrite(path);
-        byte[] block = new byte[4096];
-        try
-        {
-            while (file.Length < 1 << 30)
-            {
-                file.Write(block);
-                file.Flush();
-            }
-        }
-        catch (IOException)
-        {
-            return; // the disk is full
-        }
-
-        Assert.Fail("the disk is not small");
-    }
 
     /// <summary>A single node in its own process, with its own directory.</summary>
     private sealed class OneSilo : IDisposable

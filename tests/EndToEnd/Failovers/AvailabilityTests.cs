@@ -73,25 +73,17 @@ public sealed class AvailabilityTests : IDisposable
         using SmallDisk disk = SmallDisk.Mount("48m");
         using SiloProcess node = await StartAsync($"Data:Path={disk.Path}/data");
         await node.Http.PutUntilDoneAsync("first", "1", () => node.Tail);
-        int status = 200;
-        for (int i = 0; i < 100 && status != 503; i++)
-        {
-            status = (await node.Http.PutAsync($"{i}", Convert.ToBase64String(RandomBytes()))).Status;
-        }
+        disk.Fill();
+        await WaitForStatusAsync(node.Http, new WriteStatus("disk-low", true, 1), () => node.Tail);
+        disk.Free();
+        await WaitForStatusAsync(node.Http, new WriteStatus(null, true, 1), () => node.Tail);
 
-        Assert.Equal(503, status);
+        await SmallDisk.OverflowAsync([disk], node.Http, () => Task.FromResult(node.HasLogged("still serves reads")));
         await WaitForStatusAsync(node.Http, new WriteStatus("disk-failed", true, 1), () => node.Tail);
-        Assert.Equal(200, (await node.Http.GetAsync("0")).Status);
+        await SmallDisk.HoldsAsync(node.Http);
     }
 
     public void Dispose() => _directory.Dispose();
-
-    private static byte[] RandomBytes()
-    {
-        byte[] bytes = new byte[700 << 10];
-        Random.Shared.NextBytes(bytes); // cannot be compressed
-        return bytes;
-    }
 
     private async Task WaitForAllAsync(ProcessCluster cluster, GatewayProcess gateway, WriteStatus expected)
     {

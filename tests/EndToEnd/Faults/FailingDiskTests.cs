@@ -1,5 +1,12 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Net;
+using System.Security.Cryptography;
 using Diststore.EndToEnd.Tests.Disks;
 using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
@@ -8,7 +15,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// of Core and Storage cover each failure of a store.
 /// </summary>
 [Trait("Part", "faults")]
-public sealed class FailingDiskTests
+public sealed class FailingDiskTests(ITestOutputHelper output)
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
@@ -16,50 +23,96 @@ public sealed class FailingDiskTests
     public async Task A_primary_whose_disk_is_full_gives_up_its_role_and_never_acknowledges()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
-        await using ProcessCluster cluster = await StartAsync(2, disk);
+        await using ProcessCluster cluster = await StartAsync(2, [disk]);
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         Assert.Equal("node-01", before.Primary);
 
-        List<string> acknowledged = await FillAsync(
-            cluster[2],
-            async () => (await cluster[2].Http.ClusterAsync()).Primary == "node-02",
-            cluster
+        await SmallDisk.OverflowAsync([disk], cluster[2].Http, async () =>
+            (await cluster[2].Http.ClusterAsync()).Primary == "node-02"
         );
         await cluster[2].Http.PutUntilDoneAsync("after", "1", cluster.Tails);
         ClusterView after = await cluster[2].Http.ClusterAsync();
         Assert.True(after.Epoch > before.Epoch, $"{before} -> {after}\n{cluster.Tails()}");
-        await HoldsAsync(cluster[2], acknowledged, cluster);
+        await SmallDisk.HoldsAsync(cluster[2].Http);
     }
 
-    [SkippableFact, Trait("Category", "nightly")]
-    public async Task The_last_master_whose_disk_is_full_refuses_writes_and_serves_reads()
+    [SkippableTheory, Trait("Category", "nightly")]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task If_other_files_fill_the_disks_of_all_masters_reads_go_on_and_writes_resume_with_the_room(
+        int masters
+    )
     {
-        using SmallDisk disk = SmallDisk.Mount("64m");
-        await using ProcessCluster cluster = await StartAsync(1, disk);
-        SiloProcess last = cluster[1];
-        await last.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
-        List<string> acknowledged = await FillAsync(
-            last,
-            () => Task.FromResult(last.HasLogged("As the last in-sync master this node refuses writes")),
-            cluster
-        );
-
-        for (int i = 0; i < 10; i++)
+        using SmallDisk first = SmallDisk.Mount("64m");
+        using SmallDisk second = SmallDisk.Mount("64m");
+        SmallDisk[] disks = [first, second];
+        await using ProcessCluster cluster = await StartAsync(masters, disks[..masters]);
+        HttpApi http = cluster[1].Http;
+        await http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        if (masters == 2)
         {
-            Answer refused = await last.Http.PutAsync("small", "1");
-            Assert.True(refused.Status == 503, $"{refused}\n{cluster.Tails()}");
+            await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         }
 
-        await HoldsAsync(last, acknowledged, cluster);
-        Assert.Equal(404, (await last.Http.ReadStrongAsync("small")).Status);
+        await SmallDisk.OverflowAsync(disks, http, async () =>
+            (await http.FetchAsync("/v1/cluster")).Text.Contains("disk-failed", StringComparison.Ordinal)
+        );
+        Answer refused = await http.PutAsync("refused", "1");
+        Assert.True(refused.Status == 503, $"{refused}\n{cluster.Tails()}");
+        await SmallDisk.HoldsAsync(http);
+
+        Array.ForEach(disks, static disk => disk.Free());
+        var clock = Stopwatch.StartNew();
+        await Eventually.TrueAsync(
+            async () =>
+                await http.PutAsync("after", "1").OrNothingAsync() is { Status: 201 or 204 }
+                    ? null
+                    : "writes are refused",
+            TimeSpan.FromSeconds(30),
+            cluster.Tails
+        );
+        output.WriteLine($"writes resumed after {clock.Elapsed.TotalSeconds:0.0} s");
+        await SmallDisk.HoldsAsync(http);
+        Assert.Equal(404, (await http.ReadStrongAsync("refused")).Status);
+    }
+
+    [SkippableTheory, Trait("Category", "nightly")]
+    [InlineData(200)]
+    [InlineData(100_000)]
+    public async Task A_cache_without_a_quota_stops_at_the_reserve_and_a_flush_makes_room(int valueBytes)
+    {
+        using SmallDisk first = SmallDisk.Mount("64m");
+        using SmallDisk second = SmallDisk.Mount("64m");
+        int port = Ports.Free(1, [IPAddress.Any])[0];
+        await using ProcessCluster cluster = await StartAsync(2, [first, second], $"Redis:Port={port}");
+        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+        using Wire client = await Wire.ConnectAsync(port, cluster[1].Address);
+        await client.AskAsync("SELECT 1");
+
+        int stored = await FillCacheAsync(client, valueBytes);
+        Assert.Equal("+OK", await client.AskAsync("FLUSHDB"));
+
+        // The space returns in the background.
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await FillCacheAsync(client, valueBytes);
+                int storedAgain = int.Parse((await client.AskAsync("DBSIZE"))[1..], CultureInfo.InvariantCulture);
+                return storedAgain > stored / 2 ? null : $"{storedAgain} keys fit, and {stored} did before";
+            },
+            Deadline,
+            cluster.Tails
+        );
+        Assert.DoesNotContain(cluster.Nodes, static node => node.HasLogged("No space left"));
     }
 
     [SkippableFact, Trait("Category", "long")]
     public async Task A_primary_whose_fsync_fails_gives_up_its_role_never_acknowledges_and_is_back_once_its_disk_is_well()
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
-        await using ProcessCluster cluster = await StartAsync(2, null);
+        await using ProcessCluster cluster = await StartAsync(2, []);
         await cluster[1].Http.PutUntilDoneAsync("key", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess failing = cluster[before.Primary!];
@@ -86,50 +139,63 @@ public sealed class FailingDiskTests
         Assert.Equal("3", (await failing.Http.ReadStrongAsync("key")).Text);
     }
 
-    // Puts the first node's data on the small disk.
-    private static Task<ProcessCluster> StartAsync(int nodes, SmallDisk? disk) =>
+    // As on a thinly provisioned volume, the disk reports free bytes all the time.
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_last_master_whose_disk_takes_nothing_despite_free_bytes_serves_reads_until_it_does()
+    {
+        Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
+        await using ProcessCluster cluster = await StartAsync(1, []);
+        HttpApi http = cluster[1].Http;
+        await http.PutUntilDoneAsync("key", "1", cluster.Tails);
+
+        using (await SyscallFault.InjectAsync(cluster[1].Process, "fsync,fdatasync,pwrite64", "ENOSPC"))
+        {
+            Assert.Equal(503, (await http.PutAsync("unknown", "1")).Status);
+            var clock = Stopwatch.StartNew();
+            while (clock.Elapsed < TimeSpan.FromSeconds(3)) // the node looks for room each second
+            {
+                Assert.Equal("1", (await http.ReadStrongAsync("key")).Text);
+            }
+        }
+
+        await cluster[1].WaitForLogAsync("has started again");
+        await http.PutUntilDoneAsync("after", "1", cluster.Tails);
+        Assert.Equal("1", (await http.ReadStrongAsync("key")).Text);
+    }
+
+    // Puts the data of the first nodes on the small disks.
+    private static Task<ProcessCluster> StartAsync(int nodes, SmallDisk[] disks, params string[] settings) =>
         ProcessCluster.StartAsync(
             new ClusterShape
             {
                 Nodes = nodes,
+                Settings = settings,
                 Prepare = data =>
                 {
-                    if (disk is not null)
+                    Directory.CreateDirectory(data);
+                    for (int i = 0; i < disks.Length; i++)
                     {
-                        Directory.CreateDirectory(data);
-                        Directory.CreateSymbolicLink(Path.Combine(data, "node-01"), disk.Path);
+                        Directory.CreateSymbolicLink(Path.Combine(data, $"node-{i + 1:00}"), disks[i].Path);
                     }
                 },
             }
         );
 
-    private static async Task<List<string>> FillAsync(SiloProcess node, Func<Task<bool>> isFull, ProcessCluster cluster)
+    // Stores new keys until the first error, which must be the refusal at the reserve. Returns their number.
+    private static async Task<int> FillCacheAsync(Wire client, int valueBytes)
     {
-        var acknowledged = new List<string>();
-        for (int i = 0; !await isFull(); i++)
+        int keysPerPipeline = Math.Max(1, 100_000 / valueBytes);
+        for (int stored = 0; ; stored += keysPerPipeline)
         {
-            Assert.True(i < 1000, $"the disk does not fill up\n{cluster.Tails()}");
-            Answer answer = await node.Http.PutAsync($"large {i}", Damage.ValueOf($"large {i}"));
-            Assert.True(answer.Status is 201 or 503, $"{answer}\n{cluster.Tails()}");
-            if (answer.Status == 201)
+            IEnumerable<string> commands = Enumerable
+                .Range(0, keysPerPipeline)
+                .Select(_ => $"SET {Guid.NewGuid():N} {RandomNumberGenerator.GetHexString(valueBytes)}");
+            string[] replies = await client.SendAsync(commands);
+            if (Array.Find(replies, static reply => reply != "+OK") is { } error)
             {
-                acknowledged.Add($"large {i}");
+                Assert.Matches("^-OOM .*the disk of a master is nearly full", error);
+                return stored;
             }
-        }
-
-        Assert.NotEmpty(acknowledged);
-        return acknowledged;
-    }
-
-    private static async Task HoldsAsync(SiloProcess node, List<string> keys, ProcessCluster cluster)
-    {
-        foreach (string key in keys)
-        {
-            Answer answer = await node.Http.ReadAsync(key);
-            Assert.True(
-                answer.Status == 200 && answer.Text == Damage.ValueOf(key),
-                $"{key} at {node.Name}: {answer}\n{cluster.Tails()}"
-            );
         }
     }
 }

@@ -33,7 +33,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     private const string CertificateExpires = "DiststoreCertificateExpires";
     private const string CertificateNotUsed = "DiststoreCertificateNotUsed";
 
-    private const int DiskBytes = 128 << 20;
+    private const int DiskBytes = 512 << 20; // a tenth of it is more than the reserve of a small store
     private const int ValueBytes = 1 << 20;
     private const int QuotaBytes = 15 * ValueBytes;
 

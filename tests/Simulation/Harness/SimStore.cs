@@ -56,6 +56,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public long? RecentFreeBytes => disk.Content.RecentFreeBytes;
 
+    public DiskSpace RecentSpace => disk.Content.RecentSpace;
+
     public DiskStats ReadDiskStats() => disk.Content.ReadDiskStats();
 
     public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>

@@ -8,6 +8,8 @@ public sealed class CompactionPolicyTests
 {
     private const long MiB = 1 << 20;
 
+    private static readonly DiskBudget LargeDisk = new(long.MaxValue, blockCacheBytes: 64 * MiB);
+
     [Theory]
     [InlineData(1000, 501, false)]
     [InlineData(1000, 500, true)]
@@ -16,7 +18,7 @@ public sealed class CompactionPolicyTests
     [InlineData(63, 0, false)]
     public void The_live_bytes_must_fall_by_half_and_by_the_minimum(long peak, long now, bool isDue)
     {
-        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1);
+        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
         policy.OnWritten(peak * MiB, sequence: 2);
         policy.OnWritten(now * MiB, sequence: 3);
 
@@ -26,7 +28,7 @@ public sealed class CompactionPolicyTests
     [Fact]
     public void A_slow_decline_compacts_once_for_each_halving()
     {
-        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1);
+        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
         List<long> compactedAt = [];
         for (long live = 1024; live >= 0; live--)
         {
@@ -43,7 +45,7 @@ public sealed class CompactionPolicyTests
     [Fact]
     public void Only_snapshots_from_before_the_deletes_delay_a_compaction()
     {
-        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1);
+        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
         policy.OnWritten(100 * MiB, sequence: 2);
         policy.OnWritten(0, sequence: 9);
         policy.OnWritten(0, sequence: 20);
@@ -56,14 +58,14 @@ public sealed class CompactionPolicyTests
     [Fact]
     public void A_snapshot_needs_room_for_the_values_that_were_deleted_after_it()
     {
-        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1);
+        var policy = new CompactionPolicy(StoreState.Empty, tableBytes: 0, sequence: 1, LargeDisk);
         policy.OnWritten(2000 * MiB, sequence: 2);
         policy.OnWritten(1000 * MiB, sequence: 3);
         policy.OnWritten(550 * MiB, sequence: 4);
         StoreState state = StoreState.Empty with { LiveBytes = 550 * MiB };
 
-        Assert.Equal((550 + 64) * MiB, policy.RequiredFreeBytes(state, 0, 0, isSnapshotOpen: false));
-        Assert.Equal((1000 + 64) * MiB, policy.RequiredFreeBytes(state, 0, 0, isSnapshotOpen: true));
+        Assert.Equal((550 + 64) * MiB, policy.RequiredFreeBytes(state, 0, 0, isSnapshotOpen: false, isDiskLow: false));
+        Assert.Equal((1000 + 64) * MiB, policy.RequiredFreeBytes(state, 0, 0, isSnapshotOpen: true, isDiskLow: false));
     }
 
     [Theory]
@@ -74,6 +76,6 @@ public sealed class CompactionPolicyTests
     {
         StoreState state = StoreState.Empty with { Entries = entries, LiveBytes = live * MiB };
 
-        Assert.Equal(isDue, new CompactionPolicy(state, tableBytes: 600 * MiB, sequence: 1).IsDue);
+        Assert.Equal(isDue, new CompactionPolicy(state, tableBytes: 600 * MiB, sequence: 1, LargeDisk).IsDue);
     }
 }

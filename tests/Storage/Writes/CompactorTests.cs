@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
+using Diststore.Core.Storage;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
 
@@ -184,7 +185,7 @@ public sealed class CompactorTests : IDisposable
         await using (RocksStore store = RocksStore.Open(options))
         {
             await DeleteAsync(store, LongValueBytes);
-            await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk).AvailableFreeSpace - (16 << 20)]);
+            await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk).AvailableFreeSpace - (1 << 20)]);
 
             await UntilLoggedAsync(NoRoomEvent);
             Assert.DoesNotContain(StartedEvent, _log.Events);
@@ -194,6 +195,40 @@ public sealed class CompactorTests : IDisposable
             Assert.Null(store.Failure);
         }
 
+        RocksStore.Wipe(options.Path);
+    }
+
+    [SkippableFact]
+    public async Task At_the_reserve_a_flush_of_a_part_of_the_keys_frees_their_space_before_its_end()
+    {
+        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
+        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_MEDIUM_DISK names no file system that the test may fill");
+        RocksStoreOptions options = Options with { Path = Path.Combine(disk, "data") };
+        string ballast = Path.Combine(disk, "ballast");
+        await using (RocksStore store = RocksStore.Open(options))
+        {
+            await FillAsync(store, LongValueBytes);
+        }
+
+        await using (RocksStore store = RocksStore.Open(options))
+        {
+            // There is no room for a copy of the 52 MiB that stay.
+            await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk).AvailableFreeSpace - (45 << 20)]);
+            await _time.AdvanceUntilAsync(() => Task.FromResult(store.RecentSpace == DiskSpace.Low));
+
+            var scan = new HeaderScan("k", After: null, MaxKeys: 290, MaxBytes: 1 << 20) { Snapshot = Guid.NewGuid() };
+            HeaderPage page = await store.ScanHeadersAsync(scan);
+            await store.WriteAsync([.. page.Headers.Select(static header => (header.Key, (string?)null))]);
+            DateTimeOffset deletedAt = _time.GetUtcNow();
+
+            await UntilLoggedAsync(StartedEvent);
+            Assert.True(_time.GetUtcNow() - deletedAt < ScanSnapshots<object>.MaxIdle, "it waited for the snapshot");
+            await UntilLoggedAsync(CompactedEvent);
+            await _time.AdvanceUntilAsync(() => Task.FromResult(store.RecentSpace == DiskSpace.Enough));
+            Assert.Null(store.Failure);
+        }
+
+        File.Delete(ballast);
         RocksStore.Wipe(options.Path);
     }
 

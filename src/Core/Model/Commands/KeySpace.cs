@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
@@ -89,8 +90,11 @@ public sealed class KeySpace
     /// </summary>
     internal bool AreLongRepliesLarge { get; init; }
 
-    /// <summary>True if the stored data has reached its quota.</summary>
-    public bool IsQuotaReached { get; internal init; }
+    /// <summary>The limit that keeps the stored data from growing: the quota, or the reserve of a disk.</summary>
+    public WriteRefusal GrowthRefusal { get; internal init; }
+
+    /// <summary>True if writes that store more must be refused.</summary>
+    public bool IsStoreFull => GrowthRefusal != WriteRefusal.None;
 
     /// <summary>
     /// The work of all commands so far. The unit is a byte that a simple loop handles, about a nanosecond.

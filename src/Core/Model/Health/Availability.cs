@@ -54,7 +54,8 @@ public sealed record Availability(
     }
 
     /// <summary>True if a limit of the store is the reason for refused writes.</summary>
-    internal bool IsStoreFull => Refusal is WriteRefusal.QuotaReached or WriteRefusal.IdempotencyFull;
+    internal bool IsStoreFull =>
+        Refusal is WriteRefusal.QuotaReached or WriteRefusal.DiskLow or WriteRefusal.IdempotencyFull;
 
     /// <summary>True if an operator may have to choose the node whose data replaces that of the others.</summary>
     internal bool MayNeedChoiceOfData =>
@@ -141,6 +142,7 @@ public sealed record Availability(
             _ when problems.HasFlag(PrimaryProblems.Changing) => WriteRefusal.PrimaryChanging,
             _ when problems.HasFlag(PrimaryProblems.Stalled) => WriteRefusal.Stalled,
             _ when problems.HasFlag(PrimaryProblems.QuotaReached) => WriteRefusal.QuotaReached,
+            _ when problems.HasFlag(PrimaryProblems.DiskLow) => WriteRefusal.DiskLow,
             _ when problems.HasFlag(PrimaryProblems.IdempotencyFull) => WriteRefusal.IdempotencyFull,
             _ => WriteRefusal.None,
         };

@@ -31,7 +31,7 @@ public enum PrimaryProblems
     Changing = 1,
 
     /// <summary>
-    /// The primary's store accepts no writes. As the last master in sync, the primary still serves reads.
+    /// The primary's store accepts no writes. No other master can take over, so the primary still serves reads.
     /// </summary>
     DiskFailed = 2,
 
@@ -49,6 +49,9 @@ public enum PrimaryProblems
 
     /// <summary>The primary's store has reached the limit of idempotency records.</summary>
     IdempotencyFull = 64,
+
+    /// <summary>The free space of a master's disk is below its reserve.</summary>
+    DiskLow = 128,
 }
 
 /// <summary>The latest observation of the registry and the masters by one node.</summary>

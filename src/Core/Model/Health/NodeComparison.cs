@@ -1,14 +1,12 @@
 using System.Globalization;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Model.Health;
 
 /// <summary>Compares the clocks, disks and voters of the nodes. Pure functions of one round of pings.</summary>
 internal static class NodeComparison
 {
-    /// <summary>The free bytes below which a disk counts as full.</summary>
-    private const long MinFreeBytes = 16 << 20;
-
     /// <summary>The number of nodes from which a cluster can have enough voters to survive the loss of one.</summary>
     private const int MinNodesForSeveralVoters = 3;
 
@@ -80,9 +78,14 @@ internal static class NodeComparison
 
         // A sync replaces the node's own data, so node.Details.LiveBytes counts as room for the primary's data.
         bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Cache;
-        if (node.Details.FreeBytes < MinFreeBytes)
+        if (node.Disk.Space == DiskSpace.Full)
         {
-            yield return "its disk is full, so it cannot work as a master; free space";
+            yield return "its disk is full, so any write to it can fail; free space";
+        }
+        else if (node.Disk.Space == DiskSpace.Low)
+        {
+            yield return "its disk is nearly full, so writes that store more are refused while it is a master; "
+                + "free space, or delete keys";
         }
         else if (mayBecomeMaster && node.Details.FreeBytes + node.Details.LiveBytes < primaryDataBytes)
         {

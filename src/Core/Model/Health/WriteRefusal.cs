@@ -25,7 +25,7 @@ public enum WriteRefusal
     /// <summary>The primary does not answer, and the secondary has not taken over yet.</summary>
     PrimarySilent = 5,
 
-    /// <summary>The last master in sync cannot write to its disk.</summary>
+    /// <summary>The primary cannot write to its disk, and no other master can take over.</summary>
     DiskFailed = 6,
 
     /// <summary>The secondary does not answer the primary, and is still in the in-sync set.</summary>
@@ -59,6 +59,9 @@ public enum WriteRefusal
     /// master has to return, or an operator has to decide.
     /// </summary>
     StoreIsOlder = 15,
+
+    /// <summary>The free space of a master's disk is below its reserve. Deletes are still acknowledged.</summary>
+    DiskLow = 16,
 }
 
 /// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
@@ -67,8 +70,8 @@ internal static class RefusalText
     public const string SplitBrain =
         "a master of another timeline has been found; an operator has to force an election";
     public const string DiskFailed =
-        "the disk of the last in-sync master is full or has failed: free space, then restart its node; "
-        + "it serves reads meanwhile";
+        "the primary's disk is full or has failed, and no master can take over: if it is full, free space, and "
+        + "writes resume by themselves; otherwise repair it, and restart that node; it serves reads meanwhile";
     public const string Isolated =
         "this node reaches no other node; check the network, and start the nodes that are off";
 
@@ -86,6 +89,8 @@ internal static class RefusalText
 
     public const string QuotaReached =
         "the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node";
+    public const string DiskLow =
+        "the disk of a master is nearly full: delete keys, or free space on the node that 'diststore check' names";
     public const string IdempotencyFull =
         "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; "
         + "if the requests have no Idempotency-Lifetime of up to 30 s, add one, "
@@ -125,6 +130,7 @@ internal static class RefusalText
             WriteRefusal.TooFewInSync => TooFewInSync,
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
+            WriteRefusal.DiskLow => DiskLow,
             WriteRefusal.IdempotencyFull => IdempotencyFull,
             WriteRefusal.PrimaryChanging => $"{primary} is taking over, or handing its role over",
             _ => throw new ArgumentOutOfRangeException(nameof(refusal), refusal, "no reason"),

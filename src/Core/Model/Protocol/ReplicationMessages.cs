@@ -119,10 +119,12 @@ public sealed record ReplicateRequest(
 /// The other master has persisted the log through this position; <see langword="null"/> if it refuses.
 /// </param>
 /// <param name="View">The newest view that the other master knows, if that master refuses.</param>
+/// <param name="IsDiskLow">True if the free space of the other master's disk is below its reserve.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
 public sealed record ReplicateReply(
     [property: Id(0)] LogPosition? Persisted,
-    [property: Id(1)] MasterView? View = null
+    [property: Id(1)] MasterView? View = null,
+    [property: Id(2)] bool IsDiskLow = false
 );
 
 /// <summary>

@@ -39,6 +39,12 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     long? RecentFreeBytes { get; }
 
+    /// <summary>
+    /// The rating of <see cref="RecentFreeBytes"/>. After a write has found the disk full, it is
+    /// <see cref="DiskSpace.Full"/> until the store could be opened again. Never waits for the disk. Thread-safe.
+    /// </summary>
+    DiskSpace RecentSpace { get; }
+
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
     DiskStats ReadDiskStats();
 
@@ -216,7 +222,11 @@ internal static class StoreExtensions
 }
 
 /// <summary>The store's disk has failed. The outcome of the current write is unknown.</summary>
-public sealed class StoreFailedException(string message, Exception? inner = null) : Exception(message, inner);
+public sealed class StoreFailedException(string message, Exception? inner = null) : Exception(message, inner)
+{
+    /// <summary>True if the disk has reported that it has no space left (ENOSPC).</summary>
+    public bool IsDiskFull { get; init; } = inner is StoreFailedException { IsDiskFull: true };
+}
 
 /// <summary>The progress of an unfinished full sync.</summary>
 /// <param name="After">The last key written, or <see langword="null"/>.</param>

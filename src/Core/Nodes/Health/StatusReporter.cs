@@ -160,7 +160,7 @@ internal sealed class StatusReporter(
         )
         {
             IsWarmPrimary = roleManager.Primary?.Age >= context.Settings.Timeouts.WarmUp,
-            Disk = new DiskReport(hasWritten, isInAllowance, context.Disk.LastFsync),
+            Disk = new DiskReport(hasWritten, isInAllowance, context.Disk.LastFsync, store.RecentSpace),
             Details = new NodeDetails(
                 context.Settings.Url,
                 context.Settings.Version,

@@ -86,7 +86,7 @@ internal sealed class PrimaryRole
 
         // The write loop.
         Handover = new Handover(context, State, _log, registry, Watchers);
-        _evaluator = new BatchEvaluator(context, State, _log, Broker, Handover);
+        _evaluator = new BatchEvaluator(context, State, _log, OtherMaster, Broker, Handover);
         var eviction = new Eviction(context);
         var roomSteps = new RoomSteps(context, State, WriteScheduler, _evaluator, _tasks, eviction);
         _writes = new WriteLoop(
@@ -199,18 +199,12 @@ internal sealed class PrimaryRole
     }
 
     /// <summary>
-    /// Handles a store that can no longer write. The last in-sync master cannot hand over its role, so it refuses
-    /// writes and still serves reads. It admits no learner and asks the registry for no change, because it could not
-    /// persist a new view.
+    /// Handles a store that can no longer write, while no other master can take over. The primary refuses writes and
+    /// still serves reads. It admits no learner and asks the registry for no change, because it could not persist a new
+    /// view.
     /// </summary>
-    /// <returns>False if there is another in-sync master.</returns>
-    public bool TryContinueReadOnly(StoreFailedException reason)
+    public void ContinueReadOnly(StoreFailedException reason)
     {
-        if (State.View.OtherInSync || State.HasEnded)
-        {
-            return false;
-        }
-
         if (!State.HasStoreFailed)
         {
             State.SetStoreFailed();
@@ -219,7 +213,6 @@ internal sealed class PrimaryRole
         }
 
         _writes.FailAll(RefusalText.DiskFailed, WriteOutcome.Unavailable);
-        return true;
     }
 
     private static PrimaryProblems ProblemIf(bool condition, PrimaryProblems problem) =>

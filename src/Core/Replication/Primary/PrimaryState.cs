@@ -35,9 +35,7 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
     /// </summary>
     public bool IsReady { get; private set; }
 
-    /// <summary>
-    /// True if this node's store has failed. As the last in-sync master, the node still serves reads.
-    /// </summary>
+    /// <summary>True if this node's store accepts no more writes. The node still serves reads.</summary>
     public bool HasStoreFailed { get; private set; }
 
     /// <summary>

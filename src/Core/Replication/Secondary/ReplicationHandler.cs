@@ -39,20 +39,29 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
                 await applying; // the primary refuses writes until this reply, because they would wait here
             }
 
-            return new ReplicateReply(request.Commit);
+            return Accept(request.Commit);
         }
 
         // The store runs its operations in order. The append is started before ApplyAsync, so that the reply need not
         // wait until earlier batches are applied.
         Task<AppendResult> append = AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
-        AppendResult result = await append;
+        AppendResult result;
+        try
+        {
+            result = await append;
+        }
+        catch (StoreFailedException exception) when (exception.IsDiskFull)
+        {
+            return Refuse(); // the primary repeats the batch while both wait for room, and each exception is logged
+        }
+
         if (result.Status == AppendStatus.UnknownEntry)
         {
             ReportUnknownEntry(request.View, request.Batch);
         }
 
-        return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : Refuse();
+        return result.Status == AppendStatus.Persisted ? Accept(request.Batch.Last) : Refuse();
     }
 
     /// <summary>
@@ -113,7 +122,15 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         }
 
         LogPosition committed = reply.Page.Through;
-        await ApplyAsync(view, committed);
+        try
+        {
+            await ApplyAsync(view, committed);
+        }
+        catch (StoreFailedException exception) when (exception.IsDiskFull)
+        {
+            return false; // the node waits for room, and its reads go to the primary meanwhile
+        }
+
         bool isCurrent = roleManager.Views.IsActiveIn(view) && context.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
         {
@@ -213,6 +230,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
 
         roleManager.Scrubber.Compare(digest, state);
     }
+
+    private ReplicateReply Accept(LogPosition persisted) => new(persisted, IsDiskLow: context.IsDiskLow);
 
     private ReplicateReply Refuse() => new(Persisted: null, roleManager.Views.Newest);
 }

@@ -10,7 +10,8 @@ namespace Diststore.Core.Replication.Primary.Cleanup;
 /// </summary>
 internal sealed class RequeueClock(NodeContext context, LargeWriteSlot largeWrites, Func<PrimaryProblems> getProblems)
 {
-    private const PrimaryProblems LimitsOfSomeWrites = PrimaryProblems.QuotaReached | PrimaryProblems.IdempotencyFull;
+    private const PrimaryProblems LimitsOfSomeWrites =
+        PrimaryProblems.QuotaReached | PrimaryProblems.DiskLow | PrimaryProblems.IdempotencyFull;
 
     // A longer time between two readings was a pause of this process, or a wait for the write loop.
     private static readonly TimeSpan MaxStep = 2 * ExpirySweep.Period;

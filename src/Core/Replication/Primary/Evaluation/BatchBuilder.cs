@@ -207,11 +207,11 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 }
 
 /// <summary>Says which limits of the store are reached, and how far idempotency records have expired.</summary>
-/// <param name="IsQuotaReached">The stored data has reached its quota.</param>
+/// <param name="GrowthRefusal">The limit that keeps the stored data from growing, if any.</param>
 /// <param name="Idempotency">The state of the normal idempotency records.</param>
 /// <param name="ShortIdempotency">The state of the short-lived idempotency records.</param>
 internal readonly record struct StoreUsage(
-    bool IsQuotaReached,
+    WriteRefusal GrowthRefusal,
     IdempotencyUsage Idempotency,
     IdempotencyUsage ShortIdempotency
 )

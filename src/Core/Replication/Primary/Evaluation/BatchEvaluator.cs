@@ -15,6 +15,7 @@ internal sealed class BatchEvaluator(
     NodeContext context,
     PrimaryState primary,
     LogTail log,
+    ReplicaProgress otherMaster,
     PubSubBroker broker,
     Handover handover
 )
@@ -38,9 +39,14 @@ internal sealed class BatchEvaluator(
         get
         {
             StoreUsage usage = Usage;
-            PrimaryProblems quota = usage.IsQuotaReached ? PrimaryProblems.QuotaReached : PrimaryProblems.None;
+            PrimaryProblems growth = usage.GrowthRefusal switch
+            {
+                WriteRefusal.QuotaReached => PrimaryProblems.QuotaReached,
+                WriteRefusal.DiskLow => PrimaryProblems.DiskLow,
+                _ => PrimaryProblems.None,
+            };
             bool areRecordsFull = usage.Idempotency.IsFull || usage.ShortIdempotency.IsFull;
-            return areRecordsFull ? quota | PrimaryProblems.IdempotencyFull : quota;
+            return areRecordsFull ? growth | PrimaryProblems.IdempotencyFull : growth;
         }
     }
 
@@ -50,7 +56,6 @@ internal sealed class BatchEvaluator(
         get
         {
             StoreState state = context.State;
-            long quota = context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : long.MaxValue;
             long maxShortBytes = context.Settings.ShortIdempotencyMaxBytes;
             var idempotency = new IdempotencyUsage(
                 IsFull: state.Idempotency.Count >= MaxIdempotencyRecords,
@@ -61,7 +66,21 @@ internal sealed class BatchEvaluator(
                 state.ShortIdempotency.ExpiredThrough
             );
 
-            return new StoreUsage(IsQuotaReached: state.LiveBytes >= quota, idempotency, shortIdempotency);
+            return new StoreUsage(GrowthRefusal, idempotency, shortIdempotency);
+        }
+    }
+
+    private WriteRefusal GrowthRefusal
+    {
+        get
+        {
+            long quota = context.Settings.DataMaxBytes;
+            if (quota > 0 && context.State.LiveBytes >= quota)
+            {
+                return WriteRefusal.QuotaReached;
+            }
+
+            return context.IsDiskLow || otherMaster.IsDiskLow ? WriteRefusal.DiskLow : WriteRefusal.None;
         }
     }
 
@@ -119,7 +138,7 @@ internal sealed class BatchEvaluator(
         {
             FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
             Timeline = view.Timeline,
-            IsQuotaReached = usage.IsQuotaReached,
+            GrowthRefusal = usage.GrowthRefusal,
             IsBacklogFull = broker.IsFull(),
             EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,

@@ -50,9 +50,10 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
             return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
         }
 
-        if (keys.IsQuotaReached && request.Operations.Sum(GrowthOf) > 0)
+        if (keys.IsStoreFull && request.Operations.Sum(GrowthOf) > 0)
         {
-            return new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached);
+            string detail = keys.GrowthRefusal == WriteRefusal.DiskLow ? RefusalText.DiskLow : RefusalText.QuotaReached;
+            return new WriteEvaluation(WriteOutcome.OverQuota, Detail: detail);
         }
 
         return null;

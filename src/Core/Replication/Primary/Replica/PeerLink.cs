@@ -17,6 +17,10 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
+    // While the other master's disk is low, writes are refused, and no batch may come whose reply would end that. So
+    // the link repeats the committed position at this interval.
+    private static readonly TimeSpan LowDiskPeriod = TimeSpan.FromMilliseconds(250);
+
     private readonly AsyncCondition _changed = new();
     private TimeSpan _lastAllowance; // that of the last batch that was sent
 
@@ -35,6 +39,9 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     /// The sequence through which the other master knows the log to be committed. It has applied a large batch by then.
     /// </summary>
     public long CommitKnownToPeer { get; private set; }
+
+    /// <summary>True if the other master has last reported that its disk is below its reserve.</summary>
+    public bool IsDiskLow { get; private set; }
 
     /// <summary>
     /// Starts to send batches after <paramref name="sequence"/>. The logs of both masters are equal through that
@@ -59,18 +66,19 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
                 return;
             }
 
+            bool isCommitKnown = context.State.Applied.Sequence <= CommitKnownToPeer;
             if (log.After(AcknowledgedSequence) is { } batch)
             {
                 await SendAsync(batch);
             }
-            else if (context.State.Applied.Sequence <= CommitKnownToPeer)
+            else if (isCommitKnown && !IsDiskLow)
             {
                 await _changed.WaitAsync();
             }
             else
             {
-                // The other master does not know the newest committed position yet.
-                bool wasWoken = await _changed.WaitAsync(CommitNoticeDelay, context.Time, context.Stopping);
+                TimeSpan delay = isCommitKnown ? LowDiskPeriod : CommitNoticeDelay;
+                bool wasWoken = await _changed.WaitAsync(delay, context.Time, context.Stopping);
                 if (!wasWoken && owner.IsCurrent(this))
                 {
                     await SendAsync(log.After(AcknowledgedSequence));
@@ -102,6 +110,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         if (reply?.Persisted is { } persisted)
         {
             CommitKnownToPeer = request.Commit.Sequence;
+            IsDiskLow = reply.IsDiskLow;
             AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
             owner.OnProgress(sentAt);
             return;

@@ -76,6 +76,9 @@ internal sealed class ReplicaProgress(
     /// <summary>True if writes wait for a master that does not answer, or that is being dropped.</summary>
     public bool IsMissing => State == ReplicaState.Dropping || _link?.Confirmations.IsSilent == true;
 
+    /// <inheritdoc cref="PeerLink.IsDiskLow"/>
+    public bool IsDiskLow => _link?.IsDiskLow == true;
+
     /// <summary>True if the synchronous replica may not have applied the last committed batch yet.</summary>
     public bool IsApplying => _link?.CommitKnownToPeer < context.State.Applied.Sequence;
 

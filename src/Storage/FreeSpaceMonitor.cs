@@ -1,0 +1,106 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Writes;
+
+namespace Diststore.Storage;
+
+/// <summary>
+/// Knows the free space of a store's disk. Its properties start a new reading in the background, and do not wait for
+/// it, because a disk may hang. Thread-safe.
+/// </summary>
+internal sealed class FreeSpaceMonitor
+{
+    private const string ProbeName = "probe.dbtmp"; // DataDirectory counts this ending among the store's files
+    private const int IndexRowOverheadBytes = 16;
+
+    // The writes of one period must be a small part of the reserve, also on a small and fast disk.
+    private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(10);
+
+    private readonly RocksDatabase _rocksDb;
+    private readonly GroupCommitter _committer;
+    private readonly string _path;
+    private readonly SharedResult<DiskSpace> _refresh;
+    private volatile Reading _last = new(FreeBytes: null, DiskSpace.Enough, FollowsFullDisk: false);
+
+    public FreeSpaceMonitor(RocksDatabase rocksDb, GroupCommitter committer, RocksStoreOptions options)
+    {
+        _rocksDb = rocksDb;
+        _committer = committer;
+        _path = options.Path;
+        _refresh = new(() => Task.Run(Measure), Period, options.TimeProvider);
+        Measure();
+    }
+
+    /// <inheritdoc cref="IStore.RecentFreeBytes"/>
+    public long? RecentFreeBytes => Recent.FreeBytes;
+
+    /// <inheritdoc cref="IStore.RecentSpace"/>
+    public DiskSpace RecentSpace
+    {
+        get
+        {
+            Reading reading = Recent;
+            return HasMetFullDisk && !reading.FollowsFullDisk ? DiskSpace.Full : reading.Space;
+        }
+    }
+
+    private bool HasMetFullDisk => _rocksDb.Failure is { IsDiskFull: true };
+
+    private Reading Recent
+    {
+        get
+        {
+            if (!_rocksDb.IsClosing)
+            {
+                _ = _refresh.GetAsync();
+            }
+
+            return _last;
+        }
+    }
+
+    /// <summary>Reads the free space now, and rates it.</summary>
+    /// <exception cref="ObjectDisposedException">The store is closing.</exception>
+    public DiskSpace Measure()
+    {
+        bool followsFullDisk = HasMetFullDisk;
+        long? freeBytes = DiskUsage.Read(_path)?.FreeBytes;
+        DiskSpace space = freeBytes is { } known ? _rocksDb.Use(() => Rate(known)) : DiskSpace.Enough;
+        if (followsFullDisk && space != DiskSpace.Full && !CanWriteNewFile())
+        {
+            space = DiskSpace.Full;
+        }
+
+        _last = new Reading(freeBytes, space, followsFullDisk);
+        return space;
+    }
+
+    private DiskSpace Rate(long freeBytes)
+    {
+        // Both numbers are upper limits for the live keys: one includes the deleted keys, and the other the values.
+        StoreState state = _committer.State;
+        long withValues = state.LiveBytes + (state.Entries * IndexRowOverheadBytes);
+        long keyBytes = Math.Min(_rocksDb.TableBytes(ColumnFamily.Changes), withValues);
+        return _rocksDb.Budget.Rate(freeBytes, _rocksDb.TotalTableBytes, keyBytes);
+    }
+
+    // A disk can be full although it reports free bytes: it may lack inodes, or its volume may be thinly provisioned.
+    private bool CanWriteNewFile()
+    {
+        try
+        {
+            // WriteThrough makes the write itself fail, whereas .NET does not report a failed fsync.
+            const FileOptions Options = FileOptions.WriteThrough | FileOptions.DeleteOnClose;
+            using FileStream probe = File.Create(Path.Combine(_path, ProbeName), bufferSize: 0, Options);
+            probe.WriteByte(0);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    // FollowsFullDisk is true if the reading began after a write of the store had found the disk full.
+    private sealed record Reading(long? FreeBytes, DiskSpace Space, bool FollowsFullDisk);
+}
