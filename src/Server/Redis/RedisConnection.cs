@@ -64,7 +64,13 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         );
         _session = new Session(Services, this, peer, usesLocalCache);
         _dispatcher = new Dispatcher(_session);
-        _popDeliveryTracker = new PopDeliveryTracker(connection, socket, _tracked.Stats, _session, connectionServices.Stalls);
+        _popDeliveryTracker = new PopDeliveryTracker(
+            connection,
+            socket,
+            _tracked.Stats,
+            _session,
+            connectionServices.Stalls
+        );
         Services.Sessions[_session.Id] = _session;
     }
 
