@@ -32,7 +32,8 @@ internal sealed class PopDeliveryTracker(
     private TaskCompletionSource<bool>? _nextSendResult; // for the replies that are not being sent yet
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
     private long _inputs; // how often bytes have arrived
-    private long? _lastPopAt; // the timestamp of the last send with elements
+    private long? _lastPopAt; // when the last blocking command began, or sent its elements
+    private long? _previousPopAt; // the same for the blocking command before it
 
     // The event that ends a hold.
     private enum HoldEnd
@@ -41,6 +42,7 @@ internal sealed class PopDeliveryTracker(
         NextPop,
         ClosedByClient,
         ClosedByServer,
+        NotArrived,
     }
 
     private TimeProvider Time => session.Services.Cluster.Time;
@@ -70,6 +72,8 @@ internal sealed class PopDeliveryTracker(
     /// <summary>Called when a blocking command begins. It ends the holds of the replies that it may follow.</summary>
     public void OnBlockingCommand()
     {
+        _previousPopAt = _lastPopAt;
+        _lastPopAt = Time.GetTimestamp();
         while (_holds.TryPeek(out Hold? hold) && hold.InputsBefore < _inputs)
         {
             _holds.Dequeue().End.SetResult(HoldEnd.NextPop);
@@ -92,20 +96,28 @@ internal sealed class PopDeliveryTracker(
     private async Task CheckAsync(Task sending, Hold hold, TaskCompletionSource<bool> result, Task earlier)
     {
         long popAt = Time.GetTimestamp();
-        long previousPopAt = _lastPopAt ?? popAt;
+        long previousPopAt = _previousPopAt ?? popAt;
         _lastPopAt = popAt;
         ClientGroup group = session.Group;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync();
-        result.SetResult(hasArrived && !MustRequeue(await HoldAsync(hold.End.Task), group, popAt, previousPopAt));
+        HoldEnd end = hasArrived ? await HoldAsync(hold.End.Task, group, popAt) : HoldEnd.NotArrived;
+        result.SetResult(!MustRequeue(end, group, popAt, previousPopAt));
         await earlier;
     }
 
-    private async Task<HoldEnd> HoldAsync(Task<HoldEnd> end)
+    private async Task<HoldEnd> HoldAsync(Task<HoldEnd> end, ClientGroup group, long popAt)
     {
+        CancellationToken stopping = session.Services.Pops.Stopping;
         await end.WaitAsync(WaitTimes.PopHoldAtStop, Time).IgnoreFailure();
-        TimeSpan rest = WaitTimes.PopHold - WaitTimes.PopHoldAtStop;
-        await end.WaitAsync(rest, Time, session.Services.Pops.Stopping).IgnoreFailure();
+        await end.WaitAsync(WaitTimes.PopHold - WaitTimes.PopHoldAtStop, Time, stopping).IgnoreFailure();
+
+        // Only the close shows that a worker gives up after OOM, and Celery first finishes its running tasks.
+        if (Affects(group.LastDrop, popAt) && !HasFailed(group, popAt))
+        {
+            await end.WaitAsync(WaitTimes.PopHoldAfterDrop, Time, stopping).IgnoreFailure();
+        }
+
         return end.IsCompleted ? await end : HoldEnd.Time;
     }
 

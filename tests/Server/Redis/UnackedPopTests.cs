@@ -389,7 +389,7 @@ public sealed class UnackedPopTests
     [InlineData("MULTI, HSET unacked tag a, EXEC", "-EXECABORT ", "[a]")]
     [InlineData("EVAL return(redis.call('incr','n')) 0", "OOM ", "[a]")]
     [InlineData("SET result a", "-OOM ", "[a]")]
-    [InlineData("INCR cache cache", "-ERR ", "[]")]
+    [InlineData("EVAL return(redis.error_reply('ROOM\\32taken')) 0", "ROOM taken", "[]")]
     public async Task A_job_returns_if_its_worker_closes_after_OOM(string commands, string error, string left)
     {
         var time = new TestTime();
@@ -406,6 +406,25 @@ public sealed class UnackedPopTests
         Assert.Equal(left, await other.AskAsync("LRANGE k 0 -1"));
     }
 
+    // Celery finishes its running tasks before it exits.
+    [Fact]
+    public async Task A_job_returns_if_its_worker_closes_minutes_after_OOM()
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await StartAtQuotaAsync(time, "RPUSH k a");
+        using Wire popping = await server.ConnectAsync();
+        using Wire other = await server.ConnectAsync();
+        await popping.AskAsync("BLPOP k 0");
+        await WaitUntilHeldAsync(time);
+        Assert.StartsWith("-OOM ", await other.AskAsync("HSET unacked tag a"));
+
+        await WorkAsync(server, time, TimeSpan.FromMinutes(2));
+        popping.Dispose();
+
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal("[a]", await other.AskAsync("LRANGE k 0 -1"));
+    }
+
     [Fact]
     public async Task A_worker_that_gets_OOM_in_each_job_empties_its_queue()
     {
@@ -419,7 +438,7 @@ public sealed class UnackedPopTests
             Assert.StartsWith("-OOM ", await worker.AskAsync("SET result a"));
         }
 
-        await WorkThroughHoldAsync(server, time);
+        await worker.WriteAsync(Wire.Encode("BLPOP k 0"));
         await WaitUntilPopsResolvedAsync(server, time);
         Assert.Equal(["cache"], await server.KeysAsync());
     }
@@ -478,7 +497,9 @@ public sealed class UnackedPopTests
         }
         else
         {
-            await WorkThroughHoldAsync(server, time);
+            await WorkAsync(server, time, WaitTimes.PopHold);
+            await WorkUntilAsync(server, time, () => time.HasTimer(WaitTimes.PopHoldAfterDrop));
+            time.FireAll(WaitTimes.PopHoldAfterDrop);
         }
 
         await WaitUntilPopsResolvedAsync(server, time);
@@ -586,6 +607,7 @@ public sealed class UnackedPopTests
     [InlineData("disconnect, pop, work, idle, pop, close", "[a b c]")]
     [InlineData("pop, work, disconnect, idle, pop, work", "[c]")]
     [InlineData("disconnect, idle, pop, work, pop, close", "[c]")]
+    [InlineData("pop, work, disconnect, idle, poll, pop, close", "[c]")]
     public async Task A_job_returns_if_its_worker_may_have_closed_because_its_subscriber_was_disconnected(
         string steps,
         string left
@@ -607,6 +629,7 @@ public sealed class UnackedPopTests
         using Wire worker = await server.ConnectAsync();
         using Wire subscriber = await server.ConnectAsync();
         using Wire producer = await server.ConnectAsync();
+        string id = (await worker.AskAsync("CLIENT ID"))[1..];
         await subscriber.AskAsync("SUBSCRIBE control");
         await producer.AskAsync("RPUSH k a b c");
 
@@ -617,6 +640,12 @@ public sealed class UnackedPopTests
                 case "pop":
                     await worker.AskAsync("BLPOP k 0");
                     await WaitUntilHeldAsync(time);
+                    break;
+                case "poll":
+                    Task<string> reply = worker.AskAsync("BLPOP empty 1");
+                    await Eventually.TrueAsync(() => server.RedisServices.Waiters.Count > 0);
+                    await producer.AskAsync($"CLIENT UNBLOCK {id}");
+                    Assert.Equal("*-1", await reply);
                     break;
                 case "work":
                     Idle(time, WaitTimes.PopLookBack);

@@ -45,9 +45,12 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     public static readonly TimeSpan ScriptRepeat = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The longest hold of a blocking pop. Celery can leave a reply unread for half a minute, while it runs its timers.
+    /// The hold of a blocking pop. Celery can leave a reply unread for half a minute, while it runs its timers.
     /// </summary>
     public static readonly TimeSpan PopHold = TimeSpan.FromSeconds(60);
+
+    /// <summary>The further hold after a <see cref="ClientGroup.LastDrop"/>. It waits for the worker to close.</summary>
+    public static readonly TimeSpan PopHoldAfterDrop = TimeSpan.FromHours(1);
 
     /// <summary>The hold in a process that stops. A longer one would repeat the running jobs at each upgrade.</summary>
     public static readonly TimeSpan PopHoldAtStop = TimeSpan.FromSeconds(4);

@@ -150,7 +150,9 @@ internal sealed class Session : IPipelineClient
     public void OnError(string text)
     {
         // The error of a transaction or a script has OOM in the middle of its text.
-        if (text.Contains("OOM ", StringComparison.Ordinal) || text == Failure.MaxClients)
+        bool isOutOfMemory =
+            text.StartsWith("OOM ", StringComparison.Ordinal) || text.Contains(" OOM ", StringComparison.Ordinal);
+        if (isOutOfMemory || text == Failure.MaxClients)
         {
             Group.LastDrop.Record(Services.Cluster.Time);
         }
