@@ -529,10 +529,11 @@ public sealed partial class RocksStore : IStore
 
     private ScrubResult? ScrubStep(bool restart)
     {
-        // A pass takes minutes, and its snapshot would keep the space of deleted entries for that long.
+        // A pass takes minutes, and its snapshot would keep the space of deleted entries for that long. On a full disk,
+        // it would also keep overwritten values until no write fits.
         bool givesWay =
             _scrub is not null && _scrubRestarts < MaxScrubRestarts && _compactionPolicy.WaitsFor(_scrub.Sequence);
-        if (restart || _scrub is null || givesWay)
+        if (restart || _scrub is null || givesWay || RecentSpace == DiskSpace.Full)
         {
             _scrubRestarts = givesWay && !restart ? _scrubRestarts + 1 : 0;
             _scrub?.Dispose();

@@ -1,6 +1,7 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Registry;
@@ -90,18 +91,21 @@ internal static class Election
 
     /// <summary>
     /// Sorts the candidates for the learner. The node with the most keys comes first. A node that has stepped down may
-    /// limp, so it is a candidate only if all others have stepped down after it.
+    /// limp, so it is a candidate only if all others have stepped down after it. A node with a low disk would make the
+    /// cluster refuse writes, so it is a candidate only if no other node has room.
     /// </summary>
     public static PingReply[] RankLearners(IEnumerable<PingReply> nodes)
     {
         PingReply[] ranked =
         [
             .. nodes
-                .OrderBy(static node => node.StepDownEpoch)
+                .OrderBy(Handicap)
                 .ThenByDescending(static node => node.Keys)
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
-        return [.. ranked.TakeWhile(node => node.StepDownEpoch == ranked[0].StepDownEpoch)];
+        return [.. ranked.TakeWhile(node => Handicap(node) == Handicap(ranked[0]))];
+
+        static (DiskSpace, long) Handicap(PingReply node) => (node.Disk.Space, node.StepDownEpoch);
     }
 
     /// <summary>Tells operators why the first of these candidates has won.</summary>

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Registry;
@@ -192,7 +193,10 @@ internal sealed record FailureDetector
     public bool CanBecomeLearner(PingReply node)
     {
         bool isBackingOff = BackOffs.TryGetValue(node.Id, out TimeSpan since) && Now - since < BackOffDuration;
-        return node.CanTakeRole && !isBackingOff;
+
+        // A former master may have a low disk, because only a sync brings it the deletes that free its space.
+        bool hasRoom = node.Disk.Space == DiskSpace.Enough || node.Details.LiveBytes > 0;
+        return node.CanTakeRole && hasRoom && !isBackingOff;
     }
 
     /// <summary>

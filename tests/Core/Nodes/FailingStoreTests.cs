@@ -146,6 +146,18 @@ public sealed class FailingStoreTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_backup_ends_if_the_disk_fills_up_meanwhile()
+    {
+        Reply<Guid> start = await _node.Api.Named.StartOwnBackupAsync();
+        Assert.NotEmpty((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes!);
+
+        _store.Space = DiskSpace.Full;
+
+        await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
+        Assert.Null((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes);
+    }
+
+    [Fact]
     public async Task A_backup_that_its_reader_ends_allows_the_next_one()
     {
         Reply<Guid> start = default!;

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Registry;
 
@@ -28,6 +29,25 @@ public sealed class ElectionTests
         PingReply other = Node("b", 0) with { StepDownEpoch = epochOfOther };
         Assert.Equal([other], Election.RankLearners([last, other]));
         Assert.Equal([last], Election.RankLearners([last]));
+    }
+
+    [Fact]
+    public void A_node_with_a_low_disk_is_a_candidate_only_if_no_other_has_room()
+    {
+        PingReply low = Node("a", 9) with { Disk = new DiskReport(Space: DiskSpace.Low) };
+        PingReply other = Node("b", 0) with { StepDownEpoch = 7 };
+        Assert.Equal([other], Election.RankLearners([low, other]));
+        Assert.Equal([low], Election.RankLearners([low]));
+    }
+
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(1000, true)]
+    public void A_node_with_a_low_disk_becomes_the_learner_only_if_a_sync_replaces_its_data(int bytes, bool expected)
+    {
+        PingReply node = Node("a", 9) with { Disk = new DiskReport(Space: DiskSpace.Low) };
+        node = node with { Details = node.Details with { LiveBytes = bytes } };
+        Assert.Equal(expected, FailureDetector.None.CanBecomeLearner(node));
     }
 
     [Fact]

@@ -80,12 +80,13 @@ internal static class NodeComparison
         bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Cache;
         if (node.Disk.Space == DiskSpace.Full)
         {
-            yield return "its disk is full, so any write to it can fail; free space";
+            yield return "its disk is full, so any write to it can fail; "
+                + "free space, or give its role away with 'diststore step-down' if it is a master";
         }
         else if (node.Disk.Space == DiskSpace.Low)
         {
             yield return "its disk is nearly full, so writes that store more are refused while it is a master; "
-                + "free space, or delete keys";
+                + "free space, delete keys, or give its role away with 'diststore step-down'";
         }
         else if (mayBecomeMaster && node.Details.FreeBytes + node.Details.LiveBytes < primaryDataBytes)
         {

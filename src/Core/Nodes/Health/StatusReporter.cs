@@ -197,7 +197,7 @@ internal sealed class StatusReporter(
             await fsync.WaitAsync(context.Settings.Timeouts.Disk, context.Time);
             return true;
         }
-        catch (TimeoutException)
+        catch (Exception exception) when (exception is TimeoutException or StoreFailedException { IsDiskFull: true })
         {
             return false;
         }
@@ -248,7 +248,8 @@ internal sealed class StatusReporter(
     {
         bool isVoter = voters.Any(voter => voter.Name == node.Name);
         string advice = isVoter ? "replace it as a voter" : $"run 'diststore forget {node.Name}'";
-        return $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or {advice}";
+        return $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; "
+            + $"start it, read its log if it runs already, or {advice}";
     }
 
     private List<string> CollectWarnings(IReadOnlyList<QuarantinedStore> quarantined)

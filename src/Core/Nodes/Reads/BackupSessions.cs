@@ -20,6 +20,7 @@ internal sealed class BackupSessions(NodeContext context)
     public const int PartBytes = 512 << 10;
 
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan DiskCheckPeriod = TimeSpan.FromMilliseconds(100);
 
     private readonly Dictionary<Guid, Session> _openSessions = [];
 
@@ -40,6 +41,7 @@ internal sealed class BackupSessions(NodeContext context)
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
         context.RunInBackground(WriteBackupToPipeAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
+        context.RunInBackground(EndWhenDiskFillsAsync(session));
         return session.Id;
     }
 
@@ -123,6 +125,21 @@ internal sealed class BackupSessions(NodeContext context)
             if (context.TimeSince(session.LastReadAt) >= IdleLimit)
             {
                 End(session.Id);
+            }
+        }
+    }
+
+    // The snapshot of a backup keeps all values that are overwritten meanwhile. So the store could fill its own disk,
+    // and never compact again. A backup that begins on a full disk goes on, because it may have to rescue the data.
+    private async Task EndWhenDiskFillsAsync(Session session)
+    {
+        bool hadRoom = context.Store.RecentSpace != DiskSpace.Full;
+        while (hadRoom && _openSessions.ContainsKey(session.Id))
+        {
+            await context.Delay(DiskCheckPeriod);
+            if (context.Store.RecentSpace == DiskSpace.Full && End(session.Id))
+            {
+                context.Log.BackupFailed("this node's disk has filled up; free space, and start the backup again");
             }
         }
     }
