@@ -45,7 +45,7 @@ internal sealed record AckPop([property: Id(0)] string Id) : Command
     public override CostClass Cost => CostClass.Light;
 }
 
-/// <summary>Postpones the requeue of one of the <see cref="UnackedPops"/>, because its process still holds it.</summary>
+/// <summary>Postpones the requeue of one of the <see cref="UnackedPops"/>, which its process still holds.</summary>
 [GenerateSerializer, Immutable, Alias("redis.extendpop")]
 internal sealed record ExtendAckDeadline([property: Id(0)] string Id) : Command;
 

@@ -3,10 +3,10 @@ using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Redis;
 
-/// <summary>Notices that this process has not run for a second or longer, as in a paused machine. Thread-safe.</summary>
+/// <summary>Notices that this process has not run for a second or longer. Thread-safe.</summary>
 internal sealed class StallMonitor : IDisposable
 {
-    /// <summary>The period of the checks. A stall that is up to this much shorter than a second can count too.</summary>
+    /// <summary>The period of the checks. A stall that lacks this much of a second can count too.</summary>
     public static readonly TimeSpan Period = TimeSpan.FromMilliseconds(200);
 
     private static readonly TimeSpan MinStall = TimeSpan.FromSeconds(1);
@@ -23,7 +23,7 @@ internal sealed class StallMonitor : IDisposable
         _timer = _time.CreateTimer(_ => Check(), state: null, Period, Period);
     }
 
-    /// <summary>Returns the end of the last stall. It checks first, because the caller can wake before the timer.</summary>
+    /// <summary>Returns the end of the last stall. Checks first, because the timer may not have run yet.</summary>
     public LastOccurrence Check()
     {
         if (_lastCheck.Age(_time) >= MinStall)

@@ -69,7 +69,7 @@ public sealed class ServerOptions
     /// <summary>The time for which Redis commands wait for a primary; default 15 seconds.</summary>
     public TimeSpan FailoverTimeout { get; set; } = TimeSpan.FromSeconds(15);
 
-    /// <summary>If true (the default), a failure returns the elements of the blocking pops that it may have hit.</summary>
+    /// <summary>If true (the default), the elements of blocking pops return after a failure.</summary>
     public bool RequeuesPops { get; set; } = true;
 
     /// <summary>True if requests need an access token.</summary>

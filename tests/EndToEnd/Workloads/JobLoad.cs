@@ -18,7 +18,7 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
 {
     public const string Sidekiq = "sidekiq-faults.rb";
 
-    /// <summary>The variable that gives Sidekiq the timeout of docs/guides/job-queues.md instead of its default.</summary>
+    /// <summary>Gives Sidekiq the timeout of docs/guides/job-queues.md instead of its default.</summary>
     public const string LongTimeout = "NETWORK_TIMEOUT=20";
 
     private readonly TempDirectory _directory = new();

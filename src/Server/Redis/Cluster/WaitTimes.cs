@@ -49,13 +49,13 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// </summary>
     public static readonly TimeSpan PopHold = TimeSpan.FromSeconds(60);
 
-    /// <summary>The further hold after a <see cref="ClientGroup.LastDrop"/>. It waits for the worker to close.</summary>
+    /// <summary>The further hold after a <see cref="ClientGroup.LastDrop"/>, in which a worker may close.</summary>
     public static readonly TimeSpan PopHoldAfterDrop = TimeSpan.FromHours(1);
 
     /// <summary>The hold in a process that stops. A longer one would repeat the running jobs at each upgrade.</summary>
     public static readonly TimeSpan PopHoldAtStop = TimeSpan.FromSeconds(4);
 
-    /// <summary>A failure this long before the reply of a pop still counts, because its client can notice it late.</summary>
+    /// <summary>A failure this long before a pop still counts, because its client can notice it late.</summary>
     public static readonly TimeSpan PopLookBack = TimeSpan.FromSeconds(4);
 
     /// <summary>The period of the checks whether a pop's reply has arrived, and of the requests with acks.</summary>
