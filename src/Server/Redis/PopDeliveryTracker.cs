@@ -59,7 +59,7 @@ internal sealed class PopDeliveryTracker(
     {
         if (_nextSendResult is not null)
         {
-            var hold = new Hold(_inputs);
+            var hold = new Hold(_inputs, new(TaskCreationOptions.RunContinuationsAsynchronously));
             _holds.Enqueue(hold);
             _checking = CheckAsync(sending, hold, _nextSendResult, _checking);
             _nextSendResult = null;
@@ -170,10 +170,5 @@ internal sealed class PopDeliveryTracker(
     }
 
     // The hold of the replies of one send.
-    private sealed class Hold(long inputsBefore)
-    {
-        public long InputsBefore => inputsBefore;
-
-        public TaskCompletionSource<HoldEnd> End { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    }
+    private sealed record Hold(long InputsBefore, TaskCompletionSource<HoldEnd> End);
 }

@@ -276,6 +276,10 @@ public sealed class UnackedPopTests
         await WorkUntilAsync(server, time, () => writes.Extensions >= 2);
         await nodeTime.AdvanceUntilAsync(async () => await server.UnackedPopsAsync() is []);
         Assert.Contains("k", await server.KeysAsync());
+
+        // Otherwise the server's stop would wait for the hold.
+        popping.Dispose();
+        await WaitUntilPopsResolvedAsync(server, time);
     }
 
     [Fact]
