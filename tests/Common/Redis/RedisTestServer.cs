@@ -26,9 +26,18 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.Tests.Common.Redis;
 
 /// <summary>One node in memory with both ports of the Redis protocol.</summary>
-internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore stored, TestLog log) : IAsyncDisposable
+internal sealed class RedisTestServer(
+    WebApplication app,
+    Node node,
+    TimeProvider clock,
+    MemoryStore stored,
+    TestLog log
+) : IAsyncDisposable
 {
     private const string Name = "test";
+
+    // Only a longer stop moves the node's clock, because a test may go on with the clock or the store.
+    private static readonly TimeSpan UsualStopTime = TimeSpan.FromSeconds(1);
 
     /// <summary>The default times of the ports.</summary>
     public static WaitTimes Times { get; } =
@@ -107,7 +116,7 @@ internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore
 
         WebApplication app = builder.Build();
         await app.StartAsync();
-        return new RedisTestServer(app, node, memory, log) { Registry = (MasterRegistry)transport.Registry };
+        return new RedisTestServer(app, node, time, memory, log) { Registry = (MasterRegistry)transport.Registry };
     }
 
     /// <summary>Returns the services of another process that uses this node through a store.</summary>
@@ -152,8 +161,21 @@ internal sealed class RedisTestServer(WebApplication app, Node node, MemoryStore
     {
         await app.StopAsync();
         await app.DisposeAsync();
-        await node.StopAsync();
+        await StopNodeAsync();
         string errors = log.TakeErrors();
         Assert.True(errors == "", errors);
+    }
+
+    // The node waits for its last requests on its own clock. If that clock stood still, the stop would never end.
+    private async Task StopNodeAsync()
+    {
+        Task stopping = node.StopAsync();
+        await stopping.WaitAsync(UsualStopTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (clock is TestTime { Runs: false } time && !stopping.IsCompleted)
+        {
+            await time.AdvanceUntilAsync(() => Task.FromResult(stopping.IsCompleted));
+        }
+
+        await stopping;
     }
 }

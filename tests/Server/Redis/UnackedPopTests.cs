@@ -275,9 +275,16 @@ public sealed class UnackedPopTests
         await nodeTime.AdvanceUntilAsync(async () => await server.UnackedPopsAsync() is []);
         Assert.Contains("k", await server.KeysAsync());
 
-        // Otherwise the server's stop would wait for the hold.
+        // Otherwise the server's stop would wait for the hold. The store has no pop any more, and the close removes the
+        // session, so only this task shows that the process is done with the pop.
+        Task acks = Task.WhenAll(server.RedisServices.Sessions.Values.Select(static session => session.LastPopAck));
         popping.Dispose();
-        await WaitUntilPopsResolvedAsync(server, time);
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            time.FireAll(WaitTimes.RetryPause);
+            return acks.IsCompleted;
+        });
     }
 
     [Fact]
