@@ -22,7 +22,13 @@ internal static class ClusterTargets
     private const int ReplyBytes = NonceBytes + Release.Bytes + SHA256.HashSizeInBytes;
     private const int MaxHelloBytes = 3 + ClusterKey.MaxNameBytes + NonceBytes + Release.Bytes;
 
-    private static readonly byte[] DatagramKey = Encoding.UTF8.GetBytes(Key);
+    private static readonly DatagramCipher Cipher = new(Encoding.UTF8.GetBytes(Key));
+    private static readonly byte[] MacKey = HKDF.DeriveKey(
+        HashAlgorithmName.SHA256,
+        Encoding.UTF8.GetBytes(Key),
+        outputLength: 32,
+        info: "datagram/authentication"u8.ToArray()
+    );
     private static readonly byte[] Context = Handshake.TranscriptEnd("diststore", []);
     private static readonly PipeOptions Inline = new(
         readerScheduler: PipeScheduler.Inline,
@@ -37,22 +43,27 @@ internal static class ClusterTargets
         .GetRequiredService<Serializer>();
 
     /// <summary>
-    /// A datagram without its HMAC. A valid one is exactly what a node writes, and with a key it needs the HMAC.
+    /// A datagram: as a plain one, as an encrypted one, and as an encrypted one with a valid HMAC. A valid plain one is
+    /// exactly what a node writes.
     /// </summary>
     public static bool ParseDatagram(byte[] input)
     {
-        bool isRead = DatagramCodec.TryRead(input, [], out Datagram datagram);
+        bool isRead = DatagramCodec.TryRead(input, out Datagram datagram);
         if (isRead)
         {
             Assert.Equal(input, Written(datagram));
         }
 
-        Assert.False(DatagramCodec.TryRead(input, DatagramKey, out _), "a datagram was accepted without an HMAC");
-        byte[] signed = [.. input, .. HMACSHA256.HashData(DatagramKey, input).AsSpan(0, MacBytes)];
-        Assert.Equal(
-            isRead && signed.Length <= DatagramCodec.MaxBytes,
-            DatagramCodec.TryRead(signed, DatagramKey, out _)
-        );
+        byte[] buffer = new byte[DatagramCipher.MaxBytes];
+        Assert.True(Cipher.Open(input, buffer).IsEmpty, "a datagram was accepted without an HMAC");
+        byte[] signed = [.. input, .. HMACSHA256.HashData(MacKey, input).AsSpan(0, MacBytes)];
+        Assert.InRange(Cipher.Open(signed, buffer).Length, 0, input.Length);
+        if (isRead)
+        {
+            byte[] encrypted = Cipher.Seal(input, buffer).ToArray();
+            Assert.Equal(input, Cipher.Open(encrypted, buffer).ToArray());
+        }
+
         return isRead;
     }
 
@@ -128,7 +139,6 @@ internal static class ClusterTargets
         {
             DatagramType.WhoHas => DatagramCodec.WriteWhoHas(
                 to,
-                [],
                 sender,
                 id,
                 datagram.Key!,
@@ -137,13 +147,12 @@ internal static class ClusterTargets
             ),
             DatagramType.Invalidation => DatagramCodec.WriteInvalidation(
                 to,
-                [],
                 sender,
                 id,
                 datagram.Changes.AsSpan(),
                 out _
             ),
-            _ => DatagramCodec.WriteResponse(to, [], sender, id, datagram.Type),
+            _ => DatagramCodec.WriteResponse(to, sender, id, datagram.Type),
         };
         return to[..length];
     }

@@ -44,7 +44,7 @@ internal sealed class DatagramBus
 
         private void Record(ReadOnlySpan<byte> bytes)
         {
-            if (DatagramCodec.TryRead(bytes, clusterKey: [], out Datagram datagram))
+            if (DatagramCodec.TryRead(bytes, out Datagram datagram))
             {
                 bus.Sent.Enqueue((name, datagram));
             }

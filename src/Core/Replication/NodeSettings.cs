@@ -118,8 +118,8 @@ public sealed record NodeSettings
     public bool RequiresToken { get; init; }
 
     /// <summary>
-    /// The secret keys that authenticate datagrams; empty for none. The node signs with the first one, and accepts
-    /// datagrams that are signed with any of them.
+    /// The secret keys that encrypt and authenticate datagrams; empty for none. The node sends with the first one, and
+    /// accepts any of them.
     /// </summary>
     public IReadOnlyList<ReadOnlyMemory<byte>> ClusterKeys { get; init; } = [];
 

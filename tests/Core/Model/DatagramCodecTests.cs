@@ -1,4 +1,3 @@
-using System.Text;
 using CsCheck;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -8,14 +7,7 @@ namespace Diststore.Core.Tests.Model;
 
 public sealed class DatagramCodecTests
 {
-    // Byte counts of the header and of the HMAC.
-    private const int Header = 22;
-    private const int Mac = 16;
-
-    private static readonly byte[] NoKey = [];
-    private static readonly byte[] ClusterKey = Encoding.UTF8.GetBytes("secret");
-
-    private static Gen<byte[]> ClusterKeys => Gen.OneOf(Gen.Const(NoKey), Gen.Byte.Array[1, 100]);
+    private const int Header = 22; // bytes
 
     internal static Gen<LogPosition> Points =>
         Gen.Select(
@@ -37,20 +29,12 @@ public sealed class DatagramCodecTests
     public void Every_type_is_read_as_it_was_written()
     {
         Gen<(bool Local, bool Everyone)> asked = Gen.Select(Gen.Bool, Gen.Bool);
-        Gen.Select(ClusterKeys, Gen.ULong, Gen.ULong, ValidKeys, asked)
+        Gen.Select(Gen.ULong, Gen.ULong, ValidKeys, asked)
             .Sample(
-                (clusterKey, sender, request, key, flags) =>
+                (sender, request, key, flags) =>
                 {
                     byte[] buffer = Buffer();
-                    int length = DatagramCodec.WriteWhoHas(
-                        buffer,
-                        clusterKey,
-                        sender,
-                        request,
-                        key,
-                        flags.Local,
-                        flags.Everyone
-                    );
+                    int length = DatagramCodec.WriteWhoHas(buffer, sender, request, key, flags.Local, flags.Everyone);
                     Assert.Equal(
                         new Datagram(DatagramType.WhoHas, sender, request)
                         {
@@ -58,7 +42,7 @@ public sealed class DatagramCodecTests
                             IncludingLocalOnly = flags.Local,
                             AsksEveryNode = flags.Everyone,
                         },
-                        Read(buffer, length, clusterKey)
+                        Read(buffer, length)
                     );
 
                     foreach (
@@ -66,8 +50,8 @@ public sealed class DatagramCodecTests
                             [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.LacksLocalKey]
                     )
                     {
-                        length = DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, type);
-                        Assert.Equal(new Datagram(type, sender, request), Read(buffer, length, clusterKey));
+                        length = DatagramCodec.WriteResponse(buffer, sender, request, type);
+                        Assert.Equal(new Datagram(type, sender, request), Read(buffer, length));
                     }
                 }
             );
@@ -76,35 +60,24 @@ public sealed class DatagramCodecTests
     [Fact]
     public void Several_invalidations_carry_all_changes()
     {
-        Gen.Select(
-                ClusterKeys,
-                Gen.Select(ValidKeys, Points, (key, position) => new ChangedKey(key, position)).Array[1, 300]
-            )
-            .Sample(
-                (clusterKey, changes) =>
+        Gen.Select(ValidKeys, Points, (key, position) => new ChangedKey(key, position))
+            .Array[1, 300]
+            .Sample(changes =>
+            {
+                byte[] buffer = Buffer();
+                var read = new List<ChangedKey>();
+                for (int at = 0; at < changes.Length; )
                 {
-                    byte[] buffer = Buffer();
-                    var read = new List<ChangedKey>();
-                    for (int at = 0; at < changes.Length; )
-                    {
-                        int length = DatagramCodec.WriteInvalidation(
-                            buffer,
-                            clusterKey,
-                            1,
-                            2,
-                            changes.AsSpan(at),
-                            out int taken
-                        );
-                        Assert.InRange(length, Header, DatagramCodec.MaxBytes);
-                        Datagram hint = Read(buffer, length, clusterKey);
-                        Assert.Equal((DatagramType.Invalidation, taken), (hint.Type, hint.Changes.Length));
-                        read.AddRange(hint.Changes);
-                        at += taken;
-                    }
-
-                    Assert.Equal(changes, read);
+                    int length = DatagramCodec.WriteInvalidation(buffer, 1, 2, changes.AsSpan(at), out int taken);
+                    Assert.InRange(length, Header, DatagramCodec.MaxBytes);
+                    Datagram hint = Read(buffer, length);
+                    Assert.Equal((DatagramType.Invalidation, taken), (hint.Type, hint.Changes.Length));
+                    read.AddRange(hint.Changes);
+                    at += taken;
                 }
-            );
+
+                Assert.Equal(changes, read);
+            });
     }
 
     [Fact]
@@ -113,68 +86,41 @@ public sealed class DatagramCodecTests
         byte[] buffer = Buffer();
         ChangedKey[] changes = [.. Enumerable.Repeat(new ChangedKey("0123456789", new LogPosition(1, 1)), 100)];
 
-        int length = DatagramCodec.WriteInvalidation(buffer, ClusterKey, 1, 2, changes, out int taken);
+        int length = DatagramCodec.WriteInvalidation(buffer, 1, 2, changes, out int taken);
 
         Assert.InRange(length, DatagramCodec.MaxBytes - (2 + 10 + 16) + 1, DatagramCodec.MaxBytes);
-        Assert.Equal((DatagramCodec.MaxBytes - Header - Mac - 1) / (2 + 10 + 16), taken);
+        Assert.Equal((DatagramCodec.MaxBytes - Header - 1) / (2 + 10 + 16), taken);
     }
 
     [Fact]
-    public void The_longest_key_fits_with_an_hmac()
+    public void The_longest_key_fits()
     {
         byte[] buffer = Buffer();
         string key = string.Concat(Enumerable.Repeat("\U0010FFFF", DatagramCodec.MaxKeyBytes / 4));
 
-        int length = DatagramCodec.WriteWhoHas(buffer, ClusterKey, 1, 2, key, includingLocalOnly: true);
-        Assert.Equal(key, Read(buffer, length, ClusterKey).Key);
+        int length = DatagramCodec.WriteWhoHas(buffer, 1, 2, key, includingLocalOnly: true);
+        Assert.Equal(key, Read(buffer, length).Key);
 
         length = DatagramCodec.WriteInvalidation(
             buffer,
-            ClusterKey,
             1,
             2,
             [new ChangedKey(key, new LogPosition(1, 1))],
             out int taken
         );
         Assert.Equal(1, taken);
-        Assert.Equal(key, Assert.Single(Read(buffer, length, ClusterKey).Changes).Key);
+        Assert.Equal(key, Assert.Single(Read(buffer, length).Changes).Key);
     }
 
     [Fact]
     public void A_query_of_another_length_is_rejected()
     {
         byte[] buffer = Buffer();
-        int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, "a", false);
+        int length = DatagramCodec.WriteWhoHas(buffer, 1, 2, "a", false);
         Assert.Equal(
             [length],
-            Enumerable.Range(0, 2 * length).Where(bytes => DatagramCodec.TryRead(buffer.AsSpan(0, bytes), NoKey, out _))
+            Enumerable.Range(0, 2 * length).Where(bytes => DatagramCodec.TryRead(buffer.AsSpan(0, bytes), out _))
         );
-    }
-
-    [Fact]
-    public void Only_the_right_cluster_key_opens_a_datagram()
-    {
-        byte[] buffer = Buffer();
-        byte[] sealedOne = buffer[..DatagramCodec.WriteResponse(buffer, ClusterKey, 1, 2, DatagramType.Have)];
-        byte[] open = buffer[..DatagramCodec.WriteResponse(buffer, NoKey, 1, 2, DatagramType.Have)];
-
-        Assert.True(DatagramCodec.TryRead(sealedOne, ClusterKey, out _));
-        Assert.False(DatagramCodec.TryRead(sealedOne, Encoding.UTF8.GetBytes("other"), out _));
-        Assert.False(DatagramCodec.TryRead(sealedOne, NoKey, out _));
-        Assert.False(DatagramCodec.TryRead(open, ClusterKey, out _));
-    }
-
-    [Fact]
-    public void One_changed_bit_anywhere_is_noticed_with_a_cluster_key()
-    {
-        byte[] buffer = Buffer();
-        byte[] datagram = buffer[..DatagramCodec.WriteWhoHas(buffer, ClusterKey, 1, 2, "key", true)];
-        for (int bit = 0; bit < datagram.Length * 8; bit++)
-        {
-            datagram[bit / 8] ^= (byte)(1 << (bit % 8));
-            Assert.False(DatagramCodec.TryRead(datagram, ClusterKey, out _));
-            datagram[bit / 8] ^= (byte)(1 << (bit % 8));
-        }
     }
 
     [Theory]
@@ -189,12 +135,12 @@ public sealed class DatagramCodecTests
     {
         byte[] key = Convert.FromHexString(hex);
         byte[] buffer = Buffer();
-        int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', 100), false);
+        int length = DatagramCodec.WriteWhoHas(buffer, 1, 2, new string('x', 100), false);
         byte[] query = [.. buffer[..(Header + 1)], 0, (byte)key.Length, .. key];
         byte[] whole = buffer[..length];
 
-        Assert.True(DatagramCodec.TryRead(whole, NoKey, out _));
-        Assert.False(DatagramCodec.TryRead(query, NoKey, out _));
+        Assert.True(DatagramCodec.TryRead(whole, out _));
+        Assert.False(DatagramCodec.TryRead(query, out _));
     }
 
     [Fact]
@@ -202,29 +148,29 @@ public sealed class DatagramCodecTests
     {
         byte[] buffer = Buffer();
         Assert.Throws<ArgumentOutOfRangeException>(() =>
-            DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', DatagramCodec.MaxKeyBytes + 1), false)
+            DatagramCodec.WriteWhoHas(buffer, 1, 2, new string('x', DatagramCodec.MaxKeyBytes + 1), false)
         );
 
-        DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', DatagramCodec.MaxKeyBytes), false);
+        DatagramCodec.WriteWhoHas(buffer, 1, 2, new string('x', DatagramCodec.MaxKeyBytes), false);
         (buffer[Header + 1], buffer[Header + 2]) = (4, 1);
         buffer[Header + 3 + DatagramCodec.MaxKeyBytes] = (byte)'x';
-        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, Header + 3 + DatagramCodec.MaxKeyBytes + 1), NoKey, out _));
+        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, Header + 3 + DatagramCodec.MaxKeyBytes + 1), out _));
     }
 
     [Fact]
     public void Another_format_an_unknown_type_and_negative_numbers_are_rejected()
     {
         byte[] buffer = Buffer();
-        byte[] have = buffer[..DatagramCodec.WriteResponse(buffer, NoKey, 1, 2, DatagramType.Have)];
-        Assert.True(DatagramCodec.TryRead(have, NoKey, out _));
+        byte[] have = buffer[..DatagramCodec.WriteResponse(buffer, 1, 2, DatagramType.Have)];
+        Assert.True(DatagramCodec.TryRead(have, out _));
         have[4] = 2;
-        Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
+        Assert.False(DatagramCodec.TryRead(have, out _));
         (have[4], have[5]) = (1, 7);
-        Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
+        Assert.False(DatagramCodec.TryRead(have, out _));
         byte[] negative = buffer[
-            ..DatagramCodec.WriteInvalidation(buffer, NoKey, 1, 2, [new ChangedKey("a", new LogPosition(-1, 1))], out _)
+            ..DatagramCodec.WriteInvalidation(buffer, 1, 2, [new ChangedKey("a", new LogPosition(-1, 1))], out _)
         ];
-        Assert.False(DatagramCodec.TryRead(negative, NoKey, out _));
+        Assert.False(DatagramCodec.TryRead(negative, out _));
     }
 
     [Fact]
@@ -239,19 +185,12 @@ public sealed class DatagramCodecTests
     public void The_form_on_the_wire_stays_as_it_is()
     {
         byte[] buffer = Buffer();
-        int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 0x0102030405060708, 0x1112131415161718, "ab", true);
+        int length = DatagramCodec.WriteWhoHas(buffer, 0x0102030405060708, 0x1112131415161718, "ab", true);
         Assert.Equal(
             "4453544F" + "01" + "01" + "0102030405060708" + "1112131415161718" + "01" + "0002" + "6162",
             Convert.ToHexString(buffer.AsSpan(0, length))
         );
-        length = DatagramCodec.WriteInvalidation(
-            buffer,
-            NoKey,
-            1,
-            0,
-            [new ChangedKey("a", new LogPosition(2, 3))],
-            out _
-        );
+        length = DatagramCodec.WriteInvalidation(buffer, 1, 0, [new ChangedKey("a", new LogPosition(2, 3))], out _);
         Assert.Equal(
             "4453544F"
                 + "01"
@@ -269,14 +208,14 @@ public sealed class DatagramCodecTests
 
     private static byte[] Buffer() => new byte[DatagramCodec.MaxBytes];
 
-    private static Datagram Read(byte[] buffer, int length, byte[] clusterKey)
+    private static Datagram Read(byte[] buffer, int length)
     {
-        Assert.True(DatagramCodec.TryRead(buffer.AsSpan(0, length), clusterKey, out Datagram datagram));
+        Assert.True(DatagramCodec.TryRead(buffer.AsSpan(0, length), out Datagram datagram));
         return datagram;
     }
 
     /// <summary>Writes the properties of the datagram's type.</summary>
-    internal static byte[] Write(Datagram datagram, byte[] clusterKey)
+    internal static byte[] Write(Datagram datagram)
     {
         byte[] buffer = Buffer();
         (ulong sender, ulong request) = (datagram.Sender, datagram.RequestId);
@@ -284,7 +223,6 @@ public sealed class DatagramCodecTests
         {
             DatagramType.WhoHas => DatagramCodec.WriteWhoHas(
                 buffer,
-                clusterKey,
                 sender,
                 request,
                 datagram.Key!,
@@ -293,13 +231,12 @@ public sealed class DatagramCodecTests
             ),
             DatagramType.Invalidation => DatagramCodec.WriteInvalidation(
                 buffer,
-                clusterKey,
                 sender,
                 request,
                 [.. datagram.Changes],
                 out _
             ),
-            _ => DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, datagram.Type),
+            _ => DatagramCodec.WriteResponse(buffer, sender, request, datagram.Type),
         };
         return buffer[..length];
     }

@@ -37,7 +37,7 @@ public sealed class DatagramFloodTests
         long began = Stopwatch.GetTimestamp();
         while (
             !transport.Sent.Any(static sent =>
-                DatagramCodec.TryRead(sent.Datagram, [], out Datagram answer) && answer.RequestId == Flood
+                DatagramCodec.TryRead(sent.Datagram, out Datagram answer) && answer.RequestId == Flood
             )
         )
         {
@@ -54,7 +54,6 @@ public sealed class DatagramFloodTests
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         int length = DatagramCodec.WriteWhoHas(
             datagram,
-            [],
             DatagramCodec.SenderOf(Asker),
             id,
             "key",

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text;
 using CsCheck;
 using Diststore.Core.Model;
@@ -21,11 +20,10 @@ public sealed class DatagramNoiseTests
 {
     private const int UsualInputs = 20_000;
     private const int Longest = 1300; // more than may come
-    private const int MacBytes = 16;
     private const string Asker = "b";
 
-    private static readonly byte[] NoKey = [];
     private static readonly byte[] ClusterKey = Encoding.UTF8.GetBytes("secret");
+    private static readonly DatagramCipher Cipher = new(ClusterKey);
 
     private static Gen<byte[]> Noise { get; } =
         Gen.OneOf(
@@ -56,8 +54,7 @@ public sealed class DatagramNoiseTests
                         IncludingLocalOnly = asked.Item1,
                         AsksEveryNode = asked.Item2,
                         Changes = [.. changes],
-                    },
-                    NoKey
+                    }
                 )
         );
 
@@ -69,14 +66,11 @@ public sealed class DatagramNoiseTests
     [Fact]
     public void Random_bytes_are_rejected_or_read_as_exactly_what_would_be_written()
     {
-        Sample(Gen.Select(Anything, Gen.Bool), static (bytes, hasKey) =>
+        Sample(Anything, static bytes =>
         {
-            // A sender with the cluster key can send invalid datagrams too.
-            byte[] clusterKey = hasKey ? ClusterKey : NoKey;
-            byte[] datagram = hasKey ? Seal(bytes) : bytes;
-            if (DatagramCodec.TryRead(datagram, clusterKey, out Datagram read))
+            if (DatagramCodec.TryRead(bytes, out Datagram read))
             {
-                Assert.Equal(datagram, DatagramCodecTests.Write(read, clusterKey));
+                Assert.Equal(bytes, DatagramCodecTests.Write(read));
             }
         });
     }
@@ -86,11 +80,11 @@ public sealed class DatagramNoiseTests
     {
         Sample(Gen.Select(Anything, Edit.Some, Gen.Byte.Array[16, 100]), static (bytes, edits, otherKey) =>
         {
-            Assert.False(DatagramCodec.TryRead(bytes, ClusterKey, out _));
+            Assert.Empty(Open(bytes));
             byte[] right = Seal(bytes);
-            Assert.False(DatagramCodec.TryRead(right, otherKey, out _));
+            Assert.True(new DatagramCipher(otherKey).Open(right, new byte[DatagramCipher.MaxBytes]).IsEmpty);
             byte[] damaged = Edit.All(right, edits);
-            Assert.False(!damaged.AsSpan().SequenceEqual(right) && DatagramCodec.TryRead(damaged, ClusterKey, out _));
+            Assert.True(damaged.AsSpan().SequenceEqual(right) || Open(damaged).Length == 0);
         });
     }
 
@@ -99,10 +93,9 @@ public sealed class DatagramNoiseTests
     [InlineData(true)]
     public async Task No_response_of_a_node_is_larger_than_its_query_and_only_queries_get_one(bool hasKey)
     {
-        byte[] clusterKey = hasKey ? ClusterKey : NoKey;
         var transport = new OneNode();
         await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
-        var settings = new NodeSettings { Name = OneNode.Name, ClusterKeys = [clusterKey] };
+        var settings = new NodeSettings { Name = OneNode.Name, ClusterKeys = hasKey ? [ClusterKey] : [] };
         var node = new NodeBuilder(store, transport) { Settings = settings }.Build();
         node.Failed += static reason => throw new InvalidOperationException("the node has failed", reason);
         node.Start();
@@ -121,8 +114,7 @@ public sealed class DatagramNoiseTests
                     {
                         Key = key,
                         IncludingLocalOnly = local,
-                    },
-                    NoKey
+                    }
                 )
         );
         Gen<byte[]> nearly = Gen.Select(query, Edit.Some, static (bytes, edits) => Edit.All(bytes, edits));
@@ -135,7 +127,7 @@ public sealed class DatagramNoiseTests
 
                 // The store is in memory, so the response was already sent.
                 bool isQuery =
-                    DatagramCodec.TryRead(datagram, clusterKey, out Datagram read)
+                    DatagramCodec.TryRead(bytes, out Datagram read)
                     && read is { Type: DatagramType.WhoHas }
                     && read.Sender == DatagramCodec.SenderOf(Asker);
                 Assert.True(isQuery || transport.Sent.IsEmpty);
@@ -143,7 +135,8 @@ public sealed class DatagramNoiseTests
                 {
                     Assert.Equal(Asker, answer.To);
                     Assert.InRange(answer.Datagram.Length, 1, datagram.Length);
-                    Assert.True(DatagramCodec.TryRead(answer.Datagram, clusterKey, out Datagram said));
+                    byte[] plain = hasKey ? Open(answer.Datagram) : answer.Datagram;
+                    Assert.True(DatagramCodec.TryRead(plain, out Datagram said));
                     Assert.Equal(read.RequestId, said.RequestId);
                     answered[said.Type] = answered.GetValueOrDefault(said.Type) + 1;
                 }
@@ -161,18 +154,16 @@ public sealed class DatagramNoiseTests
     private static void Sample<T>(Gen<T> inputs, Action<T> property, int threads = -1) =>
         inputs.Sample(property, iter: LongRun.Inputs(UsualInputs), threads: threads, print: Hex);
 
-    private static void Sample<T1, T2>(Gen<(T1, T2)> inputs, Action<T1, T2> property) =>
-        Sample(inputs, input => property(input.Item1, input.Item2));
-
     private static void Sample<T1, T2, T3>(Gen<(T1, T2, T3)> inputs, Action<T1, T2, T3> property) =>
         Sample(inputs, input => property(input.Item1, input.Item2, input.Item3));
 
-    // Independent of the codec.
-    private static byte[] Seal(byte[] bytes)
-    {
-        using var hmac = new HMACSHA256(ClusterKey);
-        return [.. bytes, .. hmac.ComputeHash(bytes)[..MacBytes]];
-    }
+    // Bytes that are too short or too long for a datagram stay as they are.
+    private static byte[] Seal(byte[] bytes) =>
+        bytes.Length is < DatagramCodec.HeaderBytes or > DatagramCodec.MaxBytes
+            ? bytes
+            : Cipher.Seal(bytes, new byte[DatagramCipher.MaxBytes]).ToArray();
+
+    private static byte[] Open(byte[] bytes) => Cipher.Open(bytes, new byte[DatagramCipher.MaxBytes]).ToArray();
 
     private static string Hex<T>(T input) => input is byte[] bytes ? Convert.ToHexString(bytes) : Check.Print(input);
 }

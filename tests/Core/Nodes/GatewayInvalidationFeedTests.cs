@@ -109,7 +109,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
         Task<GatewayInvalidationReply> waiting = AskAsync(first, Long);
         var change = new ChangedKey("a", new LogPosition(first.Page.Through.Epoch, 7));
         byte[] datagram = new byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteInvalidation(datagram, [], DatagramCodec.SenderOf("b"), 0, [change], out _);
+        int length = DatagramCodec.WriteInvalidation(datagram, DatagramCodec.SenderOf("b"), 0, [change], out _);
         _node.ReceiveDatagram("b", datagram.AsSpan(0, length));
 
         // A datagram is only a hint: it does not advance the position.

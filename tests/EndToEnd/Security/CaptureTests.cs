@@ -14,7 +14,7 @@ public sealed class CaptureTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [SkippableFact, Trait("Category", "long")]
-    public async Task With_a_key_alone_connections_show_no_entry_and_clocks_do_not_matter()
+    public async Task With_a_key_alone_connections_and_datagrams_show_no_entry_and_clocks_do_not_matter()
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
@@ -29,7 +29,7 @@ public sealed class CaptureTests : IDisposable
             }
         );
         string capture = Path.Combine(_directory.Path, "capture");
-        string betweenNodes = $"tcp and not port {new Uri(cluster[1].Http.Url).Port}";
+        string betweenNodes = $"not port {new Uri(cluster[1].Http.Url).Port}";
         using ChildProcess tcpdump = ChildProcess.Start(
             _directory.Path,
             "tcpdump",

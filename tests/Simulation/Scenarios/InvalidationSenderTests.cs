@@ -21,7 +21,7 @@ public sealed class InvalidationSenderTests
         SimNode cacheNode = _cluster.Nodes.Except(_cluster.Masters).Single();
         _cluster.Network.Sent += (receiver, bytes) =>
         {
-            Assert.True(DatagramCodec.TryRead(bytes, [], out Datagram datagram));
+            Assert.True(DatagramCodec.TryRead(bytes, out Datagram datagram));
             if (receiver == cacheNode.Name && datagram is { Type: DatagramType.Invalidation, Changes.IsEmpty: false })
             {
                 _datagrams.Add((_cluster.Elapsed, [.. datagram.Changes.Select(static change => change.Key)]));

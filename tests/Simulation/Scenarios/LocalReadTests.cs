@@ -162,7 +162,7 @@ public sealed class LocalReadTests
         var senders = new HashSet<ulong>();
         _cluster.Network.Sent += (_, bytes) =>
         {
-            Assert.True(DatagramCodec.TryRead(bytes, [], out Datagram datagram));
+            Assert.True(DatagramCodec.TryRead(bytes, out Datagram datagram));
             senders.Add(datagram.Sender);
         };
 
@@ -203,7 +203,7 @@ public sealed class LocalReadTests
         var firstReceivers = new Dictionary<ulong, string>();
         _cluster.Network.Sent += (receiver, bytes) =>
         {
-            Assert.True(DatagramCodec.TryRead(bytes, [], out Datagram datagram));
+            Assert.True(DatagramCodec.TryRead(bytes, out Datagram datagram));
             firstReceivers.TryAdd(datagram.RequestId, receiver);
         };
 

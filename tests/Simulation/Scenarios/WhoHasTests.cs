@@ -122,7 +122,7 @@ public sealed class WhoHasTests
     private void OnSent(SimNode to, Action<Datagram> handle) =>
         _cluster.Network.Sent += (name, bytes) =>
         {
-            if (name == to.Name && DatagramCodec.TryRead(bytes, [], out Datagram datagram))
+            if (name == to.Name && DatagramCodec.TryRead(bytes, out Datagram datagram))
             {
                 handle(datagram);
             }

@@ -9,10 +9,8 @@ internal sealed class DatagramChannel(
     ITransport transport
 )
 {
-    // The secrets for the HMAC of datagrams. This node signs with the first secret, and accepts all of them. An empty
-    // secret means that datagrams have no HMAC.
-    private readonly ReadOnlyMemory<byte>[] _clusterKeys =
-        clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
+    // This node sends with the first cipher, and accepts all of them. Without any, datagrams are plain.
+    private readonly DatagramCipher[] _ciphers = [.. clusterKeys.Select(static key => new DatagramCipher(key))];
     private readonly ulong _ownSenderId = DatagramCodec.SenderOf(name);
     private long _unicastRounds; // interlocked
 
@@ -21,7 +19,6 @@ internal sealed class DatagramChannel(
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         int length = DatagramCodec.WriteWhoHas(
             datagram,
-            _clusterKeys[0].Span,
             _ownSenderId,
             query.Id,
             query.Key,
@@ -35,8 +32,8 @@ internal sealed class DatagramChannel(
     public void SendResponse(string node, ulong requestId, DatagramType type)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteResponse(datagram, _clusterKeys[0].Span, _ownSenderId, requestId, type);
-        transport.Send(node, datagram[..length]);
+        int length = DatagramCodec.WriteResponse(datagram, _ownSenderId, requestId, type);
+        transport.Send(node, Seal(datagram[..length], stackalloc byte[DatagramCipher.MaxBytes]));
     }
 
     /// <summary>Sends as many of the first changes to all nodes as fit into one datagram. Returns their number.</summary>
@@ -45,7 +42,6 @@ internal sealed class DatagramChannel(
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         int length = DatagramCodec.WriteInvalidation(
             datagram,
-            _clusterKeys[0].Span,
             _ownSenderId,
             requestId: 0,
             changes,
@@ -60,20 +56,31 @@ internal sealed class DatagramChannel(
     /// </summary>
     public bool TryRead(string node, ReadOnlySpan<byte> bytes, out Datagram datagram)
     {
-        foreach (ReadOnlyMemory<byte> clusterKey in _clusterKeys)
+        ReadOnlySpan<byte> plain = Open(bytes, stackalloc byte[DatagramCipher.MaxBytes]);
+        return DatagramCodec.TryRead(plain, out datagram) && datagram.Sender == DatagramCodec.SenderOf(node);
+    }
+
+    private ReadOnlySpan<byte> Seal(ReadOnlySpan<byte> plain, Span<byte> buffer) =>
+        _ciphers.Length == 0 ? plain : _ciphers[0].Seal(plain, buffer);
+
+    // Returns no bytes if no cluster key fits.
+    private ReadOnlySpan<byte> Open(ReadOnlySpan<byte> datagram, Span<byte> buffer)
+    {
+        foreach (DatagramCipher cipher in _ciphers)
         {
-            if (DatagramCodec.TryRead(bytes, clusterKey.Span, out datagram))
+            ReadOnlySpan<byte> plain = cipher.Open(datagram, buffer);
+            if (!plain.IsEmpty)
             {
-                return datagram.Sender == DatagramCodec.SenderOf(node);
+                return plain;
             }
         }
 
-        datagram = default;
-        return false;
+        return _ciphers.Length == 0 ? datagram : [];
     }
 
-    private void SendToAll(ReadOnlySpan<byte> datagram, bool byMulticast)
+    private void SendToAll(ReadOnlySpan<byte> plain, bool byMulticast)
     {
+        ReadOnlySpan<byte> datagram = Seal(plain, stackalloc byte[DatagramCipher.MaxBytes]);
         if (byMulticast)
         {
             transport.Multicast(datagram);

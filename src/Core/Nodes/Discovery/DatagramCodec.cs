@@ -10,17 +10,15 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>
-/// Writes and reads datagrams. The number after each field is its size in bytes. Integers are big-endian. "Key" alone
-/// means the key of an entry; the cluster key is the secret of the HMAC.
+/// Writes and reads datagrams. The number after each field is its size in bytes. Integers are big-endian. With a
+/// cluster key, <see cref="DatagramCipher"/> then encrypts them.
 /// <code>
-/// "DSTO" | format version 1 | type 1 | sender 8 | request id 8 | body | with a cluster key: HMAC 16
+/// "DSTO" | format version 1 | type 1 | sender 8 | request id 8 | body
 ///
 /// WhoHas        flags 1 (bit 0: local-only too, bit 1: asks every node) | key length 2 | key
 /// responses     empty
 /// Invalidation  count 1 | count times: key length 2 | key | epoch 8 | sequence 8
 /// </code>
-/// The HMAC is HMAC-SHA256 over all preceding bytes, truncated to 16 bytes (RFC 2104, section 5). It proves that the
-/// sender has the cluster key. Replays are possible, but datagrams are hints, so a repeated one is harmless.
 /// <para>
 /// A response is never larger than its query. Otherwise an attacker could forge the sender's address and use the
 /// cluster to amplify traffic.
@@ -28,8 +26,11 @@ namespace Diststore.Core.Nodes.Discovery;
 /// </summary>
 internal static class DatagramCodec
 {
-    /// <summary>The maximum size of a datagram in bytes. Common networks carry this size in one packet.</summary>
-    public const int MaxBytes = 1200;
+    /// <summary>The maximum size of a datagram in bytes. It leaves room for the encryption.</summary>
+    public const int MaxBytes = 1157;
+
+    /// <summary>The size of the fields before the body, in bytes.</summary>
+    public const int HeaderBytes = 22;
 
     /// <summary>The maximum number of changes in an invalidation.</summary>
     public const int MaxChanges = byte.MaxValue;
@@ -41,11 +42,9 @@ internal static class DatagramCodec
 
     private const int SenderOffset = 6;
     private const int RequestIdOffset = 14;
-    private const int HeaderBytes = 22;
     private const byte LocalOnlyFlag = 1;
     private const byte EveryNodeFlag = 2;
     private const int TypeOffset = 5;
-    private const int MacBytes = 16;
     private const int PositionBytes = 16;
     private const int WhoHasFixedBytes = 3; // the flags and the key length in the body of a who-has query
 
@@ -70,7 +69,6 @@ internal static class DatagramCodec
 
     /// <summary>Writes a who-has query. Returns the length of the datagram in bytes.</summary>
     /// <param name="destination">At least <see cref="MaxBytes"/> long.</param>
-    /// <param name="clusterKey">Authenticates the datagram; empty for none.</param>
     /// <param name="sender">This node's id, see <see cref="SenderOf"/>.</param>
     /// <param name="requestId">The id that responses repeat.</param>
     /// <param name="key">A key that conforms to <see cref="KeyRules"/> and <see cref="CanCarry"/>.</param>
@@ -78,7 +76,6 @@ internal static class DatagramCodec
     /// <param name="asksEveryNode">True if every node should handle the query, not only a sample.</param>
     public static int WriteWhoHas(
         Span<byte> destination,
-        ReadOnlySpan<byte> clusterKey,
         ulong sender,
         ulong requestId,
         string key,
@@ -100,23 +97,17 @@ internal static class DatagramCodec
 
         body[0] = flags;
         int keyBytes = WriteKey(body[1..], key);
-        return FinishWithMac(destination, clusterKey, WhoHasFixedBytes + keyBytes);
+        return HeaderBytes + WhoHasFixedBytes + keyBytes;
     }
 
     /// <summary>
     /// Writes the response to a query. A response has no body, because <paramref name="type"/> is the answer. Returns
     /// the length of the datagram in bytes.
     /// </summary>
-    public static int WriteResponse(
-        Span<byte> destination,
-        ReadOnlySpan<byte> clusterKey,
-        ulong sender,
-        ulong requestId,
-        DatagramType type
-    )
+    public static int WriteResponse(Span<byte> destination, ulong sender, ulong requestId, DatagramType type)
     {
         WriteHeader(destination, type, sender, requestId);
-        return FinishWithMac(destination, clusterKey, bodyBytes: 0);
+        return HeaderBytes;
     }
 
     /// <summary>
@@ -125,7 +116,6 @@ internal static class DatagramCodec
     /// </summary>
     public static int WriteInvalidation(
         Span<byte> destination,
-        ReadOnlySpan<byte> clusterKey,
         ulong sender,
         ulong requestId,
         ReadOnlySpan<ChangedKey> changes,
@@ -133,13 +123,12 @@ internal static class DatagramCodec
     )
     {
         Span<byte> body = WriteHeader(destination, DatagramType.Invalidation, sender, requestId);
-        int maxBodyBytes = MaxBytes - HeaderBytes - (clusterKey.IsEmpty ? 0 : MacBytes);
         int length = 1; // the first byte is the count
         writtenChanges = 0;
         foreach (ChangedKey change in changes)
         {
             int bytes = sizeof(ushort) + StrictUtf8.GetByteCount(change.Key) + PositionBytes;
-            if (writtenChanges == MaxChanges || length + bytes > maxBodyBytes)
+            if (writtenChanges == MaxChanges || HeaderBytes + length + bytes > MaxBytes)
             {
                 break;
             }
@@ -151,28 +140,17 @@ internal static class DatagramCodec
         }
 
         body[0] = (byte)writtenChanges;
-        return FinishWithMac(destination, clusterKey, length);
+        return HeaderBytes + length;
     }
 
     /// <summary>
     /// Reads a datagram. Returns true only for bytes that <see cref="WriteWhoHas"/>, <see cref="WriteResponse"/> or
-    /// <see cref="WriteInvalidation"/> could have written with the same cluster key. Verifies the HMAC before parsing
-    /// the fields. Never throws.
+    /// <see cref="WriteInvalidation"/> could have written. Never throws.
     /// </summary>
-    public static bool TryRead(ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey, out Datagram datagram)
+    public static bool TryRead(ReadOnlySpan<byte> source, out Datagram datagram)
     {
         datagram = default;
-        if (source.Length > MaxBytes || !source.StartsWith(Magic))
-        {
-            return false;
-        }
-
-        if (!TryVerifyAndRemoveMac(ref source, clusterKey))
-        {
-            return false;
-        }
-
-        if (source.Length < HeaderBytes || source[Magic.Length] != Format)
+        if (source.Length is < HeaderBytes or > MaxBytes || !source.StartsWith(Magic) || source[Magic.Length] != Format)
         {
             return false;
         }
@@ -267,47 +245,6 @@ internal static class DatagramCodec
     {
         BinaryPrimitives.WriteInt64BigEndian(destination, position.Epoch);
         BinaryPrimitives.WriteInt64BigEndian(destination[sizeof(long)..], position.Sequence);
-    }
-
-    // Appends the HMAC if there is a cluster key. Returns the length of the whole datagram.
-    private static int FinishWithMac(Span<byte> destination, ReadOnlySpan<byte> clusterKey, int bodyBytes)
-    {
-        int length = HeaderBytes + bodyBytes;
-        if (clusterKey.IsEmpty)
-        {
-            return length;
-        }
-
-        ComputeMac(clusterKey, destination[..length], destination.Slice(length, MacBytes));
-        return length + MacBytes;
-    }
-
-    // Checks the HMAC at the end of source, and removes the HMAC from source. The comparison takes constant time, so
-    // that an attacker cannot guess a valid HMAC byte by byte.
-    private static bool TryVerifyAndRemoveMac(ref ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey)
-    {
-        if (clusterKey.IsEmpty)
-        {
-            return true;
-        }
-
-        if (source.Length < HeaderBytes + MacBytes)
-        {
-            return false;
-        }
-
-        Span<byte> expected = stackalloc byte[MacBytes];
-        ComputeMac(clusterKey, source[..^MacBytes], expected);
-        bool isValid = CryptographicOperations.FixedTimeEquals(expected, source[^MacBytes..]);
-        source = source[..^MacBytes];
-        return isValid;
-    }
-
-    private static void ComputeMac(ReadOnlySpan<byte> clusterKey, ReadOnlySpan<byte> message, Span<byte> destination)
-    {
-        Span<byte> hash = stackalloc byte[HMACSHA256.HashSizeInBytes];
-        HMACSHA256.HashData(clusterKey, message, hash);
-        hash[..MacBytes].CopyTo(destination);
     }
 
     private static bool TryReadKey(ref ReadOnlySpan<byte> source, [NotNullWhen(true)] out string? key)
