@@ -71,6 +71,13 @@ internal sealed class BackupCommand : ClusterCommand
         Stream? stream = await FileNames.OpenOutputAsync(Terminal, file, cancellationToken);
         if (stream == Terminal.Output)
         {
+            if (Terminal.IsOutputTerminal)
+            {
+                throw new UsageException(
+                    "the bytes of a backup could control the terminal; redirect them, or name a file"
+                );
+            }
+
             // Prints no summary, because the summary would become a part of the backup.
             await DownloadAsync(client, stream, cancellationToken);
             return ExitCode.Success;

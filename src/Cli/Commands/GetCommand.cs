@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text;
 using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
@@ -126,6 +127,9 @@ internal sealed class GetCommand : ClusterCommand
             return null;
         }
 
+        // A terminal gets the value as text. Otherwise the value's author could control it.
+        using var forTerminal = new MemoryStream();
+        Stream output = Terminal.IsOutputTerminal ? forTerminal : Terminal.Output;
         byte[] buffer = new byte[BufferBytes];
         while (true)
         {
@@ -140,13 +144,12 @@ internal sealed class GetCommand : ClusterCommand
                 break;
             }
 
-            await Terminal.Output.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
+            await output.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
         }
 
         if (Terminal.IsOutputTerminal)
         {
-            // Begins a new line for the prompt of the shell.
-            await Terminal.Text.WriteLineAsync();
+            await Terminal.Text.WriteLineAsync(EscapedText.ForTerminal(Encoding.UTF8.GetString(forTerminal.ToArray())));
         }
 
         return ExitCode.Success;

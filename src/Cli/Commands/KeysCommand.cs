@@ -103,7 +103,8 @@ internal sealed class KeysCommand : ClusterCommand
             isEmpty = false;
             if (isNulSeparated)
             {
-                await Terminal.Text.WriteAsync($"{info.Key}\0");
+                string key = Terminal.IsOutputTerminal ? EscapedText.ForTerminal(info.Key) : info.Key;
+                await Terminal.Text.WriteAsync($"{key}\0");
             }
             else
             {

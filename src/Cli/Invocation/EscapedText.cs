@@ -18,6 +18,25 @@ internal static class EscapedText
         return needsEscaping ? Of(Encoding.UTF8.GetBytes(text)) : text;
     }
 
+    /// <summary>Escapes only the characters that could control a terminal. Line feeds and tabs stay.</summary>
+    public static string ForTerminal(string text)
+    {
+        var shown = new StringBuilder(text.Length);
+        foreach (char character in text)
+        {
+            if (char.IsControl(character) && character is not ('\n' or '\t'))
+            {
+                shown.Append(Of(character.ToString()));
+            }
+            else
+            {
+                shown.Append(character);
+            }
+        }
+
+        return shown.ToString();
+    }
+
     /// <summary>Escapes a value, or only its beginning.</summary>
     /// <param name="bytes">The value.</param>
     /// <param name="maxCharacters">The maximum number of characters. An ellipsis replaces the rest.</param>

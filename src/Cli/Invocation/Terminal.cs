@@ -66,8 +66,9 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     /// <summary>Returns an environment variable, or null if it is missing or empty.</summary>
     public string? GetVariable(string name) => Variables(name) is { Length: > 0 } value ? value : null;
 
-    /// <summary>Writes a line to standard error.</summary>
-    public void Report(string sentence) => Error.WriteLine($"diststore: {sentence.ReplaceLineEndings(" ")}");
+    /// <summary>Writes a line to standard error. The sentence may quote a server, a file or a key.</summary>
+    public void Report(string sentence) =>
+        Error.WriteLine($"diststore: {EscapedText.ForTerminal(sentence.ReplaceLineEndings(" "))}");
 
     /// <summary>
     /// Returns standard input. If standard input is interactive, first prints a hint that names the expected content,

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text.Unicode;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Rows;
@@ -102,6 +103,12 @@ internal static class BackupFile
 
             long madeAt = BinaryPrimitives.ReadInt64BigEndian(ReadBytes(sizeof(long)));
             string clusterId = RowFormat.DecodeText(ReadBytes(ReadLength()));
+            if (!NodeNames.IsValid(clusterId))
+            {
+                // Messages quote the name, so its author could otherwise control the operator's terminal.
+                throw new InvalidDataException("it is damaged: the name of its cluster is invalid");
+            }
+
             byte[] summary = ReadBytes(ReadLength());
             byte[] epochs = ReadBytes(ReadLength());
             try

@@ -34,6 +34,22 @@ public sealed class EntryCommandTests : IAsyncLifetime
         );
     }
 
+    [Theory]
+    [InlineData("get k\e\u009b", "a\\x1B[2J\\xC2\\x9B\n\tü\\\n")]
+    [InlineData("get k\e\u009b -o json", "a\\u001B")]
+    [InlineData("backup -", "could control the terminal")]
+    [InlineData("keys -0", "k\\x1B")]
+    [InlineData("import /no/such\e", "such\\x1B")]
+    public async Task A_terminal_gets_no_escape_sequence(string command, string expected)
+    {
+        await CliRun.OfAsync(_server, "put", "k\e\u009b", "a\e[2J\u009b\n\tü\\");
+
+        CliRun run = await new Surroundings { IsOutputTerminal = true }.RunAsync(_server, command.Split(' '));
+
+        Assert.Contains(expected, run.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain(run.Output, static character => character is '\e' or '\u009b');
+    }
+
     [Fact]
     public async Task A_missing_key_is_exit_code_1()
     {

@@ -60,6 +60,35 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await page.CloseAsync();
     }
 
+    [SkippableTheory, Trait("Category", "long")]
+    [InlineData("image/svg+xml", null)]
+    [InlineData("image/PNG; a=b, image/svg+xml", "image/png")] // a browser takes the last type of a list
+    public async Task The_address_of_a_preview_never_runs_a_script(string type, string? previewType)
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        using var svg = new ByteArrayContent(
+            "<svg xmlns='http://www.w3.org/2000/svg' width='7' height='7'><script>alert(1)</script></svg>"u8.ToArray()
+        );
+        svg.Headers.TryAddWithoutValidation("Content-Type", type);
+        string key = $"preview-{Guid.NewGuid():N}";
+        Assert.Equal(201, (await machine.Api.SendAsync(HttpMethod.Put, $"/v1/kv/{key}", svg)).Status);
+        IPage page = await machine.OpenAsync($"keys?key={key}");
+
+        ILocator content = page.GetByRole(AriaRole.Region, new() { Name = "Value" }).Locator("img, pre");
+        string? openedType = null;
+        if (await content.GetAttributeAsync("src") is { } address)
+        {
+            IPage opened = await page.RunAndWaitForPopupAsync(() =>
+                page.EvaluateAsync("url => { open(url); }", address)
+            );
+            await opened.WaitForLoadStateAsync();
+            openedType = await opened.EvaluateAsync<string>("document.contentType");
+        }
+
+        Assert.Equal(previewType, openedType);
+        await page.CloseAsync();
+    }
+
     [SkippableFact, Trait("Category", "long")]
     public async Task A_hash_is_found_by_its_database_and_folder_and_cannot_be_edited()
     {

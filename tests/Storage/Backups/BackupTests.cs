@@ -246,6 +246,20 @@ public sealed class BackupTests : IDisposable
     }
 
     [Fact]
+    public async Task A_cluster_name_with_terminal_escapes_is_refused_and_not_quoted()
+    {
+        using var file = new MemoryStream();
+        await using RocksStore store = RocksStore.Open(_folder.Options with { ClusterId = "a\e[2J" });
+        await store.BackupAsync(file);
+        file.Position = 0;
+
+        Exception refusal = Assert.ThrowsAny<Exception>(() => RocksStore.Restore(file, _other.Options));
+
+        Assert.Contains("the name of its cluster is invalid", refusal.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain('\e', refusal.Message);
+    }
+
+    [Fact]
     public async Task A_backup_of_another_cluster_is_rejected_before_anything_is_written()
     {
         using var file = new MemoryStream();

@@ -52,9 +52,16 @@ async function read(key) {
   };
 }
 
+// Returns the type for the preview of an image, or undefined. The address of a preview has the dashboard's origin, so
+// a type that can carry a script, such as SVG, could read the access token.
+function rasterTypeOf(type) {
+  const essence = type.split(';')[0].trim().toLowerCase();
+  return ['image/png', 'image/jpeg', 'image/gif', 'image/webp', 'image/avif'].find(raster => raster === essence);
+}
+
 // Returns the bytes as text, or null if they are not text.
 function textOf(data, type, isWhole) {
-  if (type.startsWith('image/') && !type.startsWith('image/svg')) return null;
+  if (rasterTypeOf(type)) return null;
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(data, { stream: !isWhole });
     return /[\0-\x08\x0e-\x1f]/.test(text) ? null : text;
@@ -291,10 +298,11 @@ export function NewKey({ prefix, onSaved }) {
 
 function Content({ value: { data, text, type, size } }) {
   const [image, setImage] = useState(null);
-  const isImage = type.startsWith('image/') && size <= data.length;
+  const rasterType = rasterTypeOf(type);
+  const isImage = rasterType !== undefined && size <= data.length;
   useEffect(() => {
     if (!isImage) return undefined;
-    const url = URL.createObjectURL(new Blob([data], { type }));
+    const url = URL.createObjectURL(new Blob([data], { type: rasterType }));
     setImage(url);
     return () => URL.revokeObjectURL(url);
   }, [data]);
