@@ -1,3 +1,5 @@
+using Diststore.Server.Connections.Tls;
+
 namespace Diststore.Fuzz;
 
 /// <summary>A parser of bytes from outside, and the properties that hold for every input.</summary>
@@ -22,6 +24,7 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("lua-source", RedisTargets.ParseScriptSource),
         new("datagram", ClusterTargets.ParseDatagram),
         new("handshake", ClusterTargets.ParseHandshake),
+        new("tls-hello", static input => ClientHello.IsCheap(input)),
         new("entry", ClusterTargets.ParseEntry),
         new("backup", FileTargets.ParseBackup),
         new("tokens-file", FileTargets.ParseTokens),

@@ -206,6 +206,7 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
         public override void Advance(int count)
         {
             tracked?.Stats.AddSentBytes(count);
+            tracked?.AsNew.Charge(count);
             inner.Advance(count);
         }
 

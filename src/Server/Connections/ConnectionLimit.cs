@@ -6,11 +6,11 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Limits the number of open connections (<c>Limits:MaxConnections</c>). At the limit a new connection replaces the one
-/// that has been idle longest. If none is idle, it replaces the one whose client has stalled longest (see
-/// <see cref="ClientAccount"/>), or else is closed. If access tokens are required, connections without a valid token
-/// are replaced first, even if they are busy. Subscribers are never idle, so they may take only half of the
-/// connections. Thread-safe.
+/// Limits the connections of clients. A connection is <i>new</i> until its first accepted request, and then
+/// <i>established</i>. New ones displace only each other, see <see cref="NewConnections"/>. Beyond
+/// <c>Limits:MaxConnections</c>, a connection that becomes established replaces the one that has been idle longest. If
+/// none is idle, it replaces the one whose client has stalled longest (see <see cref="ClientAccount"/>), or else is
+/// closed. Subscribers are never idle, so they may take only half of the connections. Thread-safe.
 /// </summary>
 internal sealed partial class ConnectionLimit(
     int maxConnections,
@@ -26,10 +26,22 @@ internal sealed partial class ConnectionLimit(
     /// </summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// The number of new connections that may exceed <c>Limits:MaxConnections</c>. Otherwise idle connections could
+    /// keep every further client from showing its access token.
+    /// </summary>
+    public const int SpareConnections = 32;
+
+    private const int MinNewBytes = 2 * 1024 * 1024; // with less, a few ordinary clients would evict each other
+    private const string EvictionReason = "it has sent no accepted request, and other new connections need room";
+    private const string RefusalReason = "Limits:MaxConnections is reached, and none is idle";
+
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     private readonly Lock _lock = new();
     private readonly HashSet<TrackedConnection> _open = []; // guarded by _lock
+    private readonly HashSet<TrackedConnection> _established = []; // without replaced ones; guarded by _lock
+    private readonly NewConnections _new = new(Math.Max(MinNewBytes, budget.MaxBytes / 8), time);
 
     // Each LogThrottle allows one log line per period and address. All clients are passed as IPAddress.None, so they
     // share that one line.
@@ -50,7 +62,7 @@ internal sealed partial class ConnectionLimit(
         {
             lock (_lock)
             {
-                return _open.Count;
+                return _established.Count + _new.Count;
             }
         }
     }
@@ -114,14 +126,12 @@ internal sealed partial class ConnectionLimit(
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
     {
         var account = new ClientAccount(budget, reason => Disconnect(connection, reason));
-        var tracked = new TrackedConnection(connection, account, time);
-        if (!TryAdd(tracked, out TrackedConnection? replaced))
+        if (TryAdd(connection, account) is not { } tracked)
         {
             await RefuseAsync(connection, refusal);
             return;
         }
 
-        replaced?.Account.Close("a new connection replaces it, because Limits:MaxConnections is reached");
         connection.Features.Set(tracked);
         try
         {
@@ -135,7 +145,35 @@ internal sealed partial class ConnectionLimit(
             lock (_lock)
             {
                 _open.Remove(tracked);
+                _established.Remove(tracked);
+                _new.Remove(tracked.AsNew);
             }
+        }
+    }
+
+    /// <summary>
+    /// Counts a connection as established, because its client has sent a request with a valid access token, or needs
+    /// none. If the connection was evicted or finds no room, closes it and returns false.
+    /// </summary>
+    public bool TryEstablish(TrackedConnection connection)
+    {
+        if (connection.IsEstablished)
+        {
+            return true;
+        }
+
+        lock (_lock)
+        {
+            bool isEvicted = !_new.Remove(connection.AsNew);
+            if (isEvicted || !TryMakeRoom())
+            {
+                connection.Account.Close(isEvicted ? EvictionReason : RefusalReason);
+                return false;
+            }
+
+            _established.Add(connection);
+            connection.IsEstablished = true;
+            return true;
         }
     }
 
@@ -148,7 +186,7 @@ internal sealed partial class ConnectionLimit(
 
         if (refusal is null)
         {
-            connection.Abort(new ConnectionAbortedException("Limits:MaxConnections is reached, and none is idle"));
+            connection.Abort(new ConnectionAbortedException(RefusalReason));
         }
         else
         {
@@ -156,31 +194,49 @@ internal sealed partial class ConnectionLimit(
         }
     }
 
-    private bool TryAdd(TrackedConnection connection, out TrackedConnection? replaced)
+    // Returns null if the connection could not become established, because all others are busy.
+    private TrackedConnection? TryAdd(ConnectionContext connection, ClientAccount account)
     {
-        replaced = null;
         lock (_lock)
         {
-            while (_open.Count >= maxConnections)
+            if (Count >= maxConnections)
             {
                 onReached?.Invoke();
-                TrackedConnection? candidate = _open.MinBy(static open => open.ClosingOrder);
-                if (candidate?.ClosingOrder is null)
-                {
-                    return false;
-                }
-
-                // If the candidate has received a request meanwhile, the claim fails and the loop chooses again.
-                if (candidate.TryClaimForClosing())
-                {
-                    replaced = candidate;
-                    _open.Remove(candidate);
-                }
             }
 
-            _open.Add(connection);
-            return true;
+            int room = maxConnections - _established.Count;
+            if (room == 0 && _established.All(static other => other.ClosingOrder is null))
+            {
+                return null;
+            }
+
+            int maxNew = Math.Max(room, SpareConnections);
+            NewConnection asNew = _new.Add(connection.RemoteEndPoint, maxNew, () => account.Close(EvictionReason));
+            var tracked = new TrackedConnection(connection, account, asNew, time);
+            _open.Add(tracked);
+            return tracked;
         }
+    }
+
+    private bool TryMakeRoom()
+    {
+        while (_established.Count >= maxConnections)
+        {
+            TrackedConnection? candidate = _established.MinBy(static other => other.ClosingOrder);
+            if (candidate?.ClosingOrder is null)
+            {
+                return false;
+            }
+
+            // If the candidate has received a request meanwhile, the claim fails and the loop chooses again.
+            if (candidate.TryClaimForClosing())
+            {
+                _established.Remove(candidate);
+                candidate.Account.Close("another client replaces it, because Limits:MaxConnections is reached");
+            }
+        }
+
+        return true;
     }
 
     private void Disconnect(ConnectionContext connection, string reason)

@@ -4,16 +4,15 @@ using Microsoft.AspNetCore.Connections;
 namespace Diststore.Server.Connections;
 
 /// <summary>The state of one open connection, stored in its features. Thread-safe.</summary>
-internal sealed class TrackedConnection(ConnectionContext connection, ClientAccount account, TimeProvider time)
+internal sealed class TrackedConnection(
+    ConnectionContext connection,
+    ClientAccount account,
+    NewConnection asNew,
+    TimeProvider time
+)
 {
     private const int Closed = int.MinValue;
 
-    // A connection that has sent no request counts as idle for this much longer. Otherwise a burst of connections that
-    // send nothing would replace those of working clients.
-    private const int UnusedHandicapSeconds = 30;
-
-    private bool _isAuthenticated;
-    private volatile bool _hasEndedRequest;
     private int _runningRequests; // their number; negative once it was set to Closed; interlocked
     private long _lastEndedAt = time.GetTimestamp();
 
@@ -35,31 +34,14 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     /// </summary>
     public long? IdleSince => HasRequest ? account.StalledSince : LastEndedAt;
 
-    /// <summary>True if the client has sent a valid access token, or needs none.</summary>
-    public bool IsAuthenticated
-    {
-        get => Volatile.Read(ref _isAuthenticated);
-        set => Volatile.Write(ref _isAuthenticated, value);
-    }
+    /// <summary>Counts the connection's memory until it is established.</summary>
+    public NewConnection AsNew => asNew;
 
-    /// <summary>
-    /// Sorts the connections that a new one may replace, lowest first; null if this one must stay open. A connection
-    /// without a valid access token can be replaced even if it is busy.
-    /// </summary>
-    public (bool IsAuthenticated, bool HasRequest, long Since)? ClosingOrder
-    {
-        get
-        {
-            if (!IsAuthenticated)
-            {
-                return (false, false, LastEndedAt);
-            }
+    /// <summary>True after the first accepted request. Set by <see cref="ConnectionLimit"/>.</summary>
+    public bool IsEstablished { get; set; }
 
-            bool wasUsed = HasRequest || _hasEndedRequest;
-            long handicap = wasUsed ? 0 : UnusedHandicapSeconds * time.TimestampFrequency;
-            return IdleSince is { } since ? (true, HasRequest, since - handicap) : null;
-        }
-    }
+    /// <summary>Sorts the connections that may be replaced, lowest first; null if this one must stay open.</summary>
+    public (bool HasRequest, long Since)? ClosingOrder => IdleSince is { } since ? (HasRequest, since) : null;
 
     private bool HasRequest => Volatile.Read(ref _runningRequests) != 0;
 
@@ -69,19 +51,17 @@ internal sealed class TrackedConnection(ConnectionContext connection, ClientAcco
     public void EndRequest()
     {
         Volatile.Write(ref _lastEndedAt, time.GetTimestamp());
-        _hasEndedRequest = true;
         Interlocked.Decrement(ref _runningRequests);
     }
 
     /// <summary>
-    /// Returns true if the caller may abort the connection, because the connection has no request, no valid access
-    /// token, or a stalled client. A connection without a request refuses all requests from now on. This method does
-    /// not close the socket.
+    /// Returns true if the caller may abort the connection, because the connection has no request or a stalled client.
+    /// A connection without a request refuses all requests from now on. This method does not close the socket.
     /// </summary>
     public bool TryClaimForClosing()
     {
         bool hadNoRequest = Interlocked.CompareExchange(ref _runningRequests, Closed, 0) == 0;
-        return hadNoRequest || !IsAuthenticated || account.StalledSince is not null;
+        return hadNoRequest || account.StalledSince is not null;
     }
 
     /// <summary>

@@ -20,7 +20,6 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -34,8 +33,7 @@ public static class DiststoreHttp
     // Percent-encoding can triple the length of a key, and the query of a listing has two keys: "prefix" and "after".
     private const int MaxRequestLineBytes = (2 * 3 * KeyRules.MaxBytes) + (2 * 1024);
 
-    // The bytes that Kestrel reads ahead on each connection. It needs room for a whole request line. With the default
-    // size, 10,000 connections could use gigabytes.
+    // Kestrel needs room for a whole request line.
     private const int RequestBufferBytes = MaxRequestLineBytes + (2 * 1024);
 
     // The number of connections that the operating system queues until they are accepted. If the queue is full, a
@@ -57,7 +55,7 @@ public static class DiststoreHttp
         services.Configure<KestrelServerOptions>(kestrel => SetLimits(kestrel, options));
         services.Configure<SocketTransportOptions>(static sockets =>
         {
-            sockets.MaxReadBufferSize = RequestBufferBytes;
+            sockets.MaxReadBufferSize = ClientPorts.ReadAheadBytes;
             sockets.MaxWriteBufferSize = ClientPorts.ResponseBufferBytes;
             sockets.Backlog = AcceptQueueLength;
             sockets.CreateBoundListenSocket = TcpOptions.CreateClientListener;
@@ -88,6 +86,8 @@ public static class DiststoreHttp
         services.AddSingleton(provider => ActivatorUtilities.CreateInstance<AuditLog>(provider, options.AuditsWrites));
         services.AddSingleton<HttpInstruments>();
         services.AddSingleton<TlsRefusals>();
+        int handshakesPerSecond = ClientPorts.HandshakesPerCore * Environment.ProcessorCount;
+        services.AddSingleton(provider => new HandshakeQueue(handshakesPerSecond, Time(provider)));
 
         services.AddRoutingCore();
         services.AddSingleton<ExactMatcherPolicy>();
@@ -158,13 +158,9 @@ public static class DiststoreHttp
             // the memory of such requests.
             listen.Protocols = HttpProtocols.Http1;
             listen.UseLimits();
-
-            // TLS comes after UseLimits, which counts the connection and moves it to the ClientScheduler. So the
-            // connection limit also covers connections in their handshake, and the slow handshake does not occupy the
-            // thread pool.
             if (certificates is not null)
             {
-                UseTls(listen, certificates);
+                listen.UseTls(certificates);
             }
         }
     }
@@ -221,22 +217,6 @@ public static class DiststoreHttp
             ApiProblem problem = ApiProblem.Unavailable(type, reason(), node) with { ClosesConnection = true };
             return Problems.WriteAsync(context, problem);
         }
-    }
-
-    private static void UseTls(ListenOptions listen, CertificateFiles certificates)
-    {
-        var refusals = listen.ApplicationServices.GetRequiredService<TlsRefusals>();
-        listen.UseHttps(
-            new TlsHandshakeCallbackOptions
-            {
-                HandshakeTimeout = Options(listen.ApplicationServices).TlsHandshakeTimeout,
-                OnConnection = context =>
-                    ValueTask.FromResult(
-                        certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))
-                    ),
-            }
-        );
-        listen.UseCloseNotify();
     }
 
     private static void UseAuthorizationIfTokensAreSet(WebApplication app)

@@ -53,7 +53,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _tracked.Stats.Port = usesLocalCache ? ClientPortKind.RedisLocalCache : ClientPortKind.Redis;
         _stopping = Services.Cluster.Stopping;
         Socket? socket = connection.Features.Get<IConnectionSocketFeature>()?.Socket;
-        _reader = new RespReader(Services.MaxValueBytes, totalBytes => TryHold(totalBytes - _reader!.HeldBytes));
+        _reader = new RespReader(Services.MaxValueBytes, TryHoldCommand);
         var peer = new Peer(
             (IPEndPoint)connection.RemoteEndPoint!,
             connection.LocalEndPoint!,
@@ -156,7 +156,6 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _ => Rights.Admin,
         };
         _principal = principal;
-        _tracked.IsAuthenticated = rights > Rights.None;
         _reader.IsAuthenticated = rights > Rights.None;
         _connectionServices.Stats.SetTokenName(_tracked.Stats, principal?.Name);
         _onRevoked.Unregister();
@@ -201,6 +200,29 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public Task<bool> ConfirmRepliesAsync() => _popDeliveryTracker.ConfirmAsync();
 
     public void OnBlockingCommand() => _popDeliveryTracker.OnBlockingCommand();
+
+    // Reserves memory for the command that is arriving. A long command counts as accepted before its end, as the body
+    // of an HTTP request does. Otherwise clients whose first command has a large value would evict each other.
+    private bool TryHoldCommand(int totalBytes)
+    {
+        bool isAccepted = _reader.IsAuthenticated && totalBytes > ClientAccount.FreeBytes;
+        if (isAccepted && !_connectionServices.Connections.TryEstablish(_tracked))
+        {
+            return false;
+        }
+
+        int furtherBytes = totalBytes - _reader.HeldBytes;
+        _tracked.AsNew.Charge(furtherBytes);
+        return TryHold(furtherBytes);
+    }
+
+    private void EstablishIfAuthenticated()
+    {
+        if (_reader.IsAuthenticated && !_connectionServices.Connections.TryEstablish(_tracked))
+        {
+            throw new ConnectionAbortedException("there is no room for this new connection");
+        }
+    }
 
     private bool TryHold(int furtherBytes, ReservationMode mode)
     {
@@ -341,6 +363,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             throw new ConnectionAbortedException("this idle connection is replaced by a new one");
         }
 
+        EstablishIfAuthenticated();
         long? endingSince = null;
         while (_dispatcher.HasCommands)
         {
@@ -358,6 +381,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _principal?.Revoked.ThrowIfCancellationRequested();
             bool hadFailed = _session.HasFailed;
             await _dispatcher.ExecuteAsync();
+            EstablishIfAuthenticated(); // the command may have been AUTH
 
             // The commands in the socket have waited as long as the failed one, so they must fail too.
             if (_session.HasFailed && !hadFailed && !_hasInputEnded && Input.TryRead(out ReadResult read))

@@ -1,6 +1,5 @@
 using System.IO.Pipelines;
 using System.Net;
-using System.Net.Security;
 using Diststore.Core.Model;
 using Diststore.Redis.Resp;
 using Diststore.Server.Access;
@@ -13,7 +12,6 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
@@ -44,8 +42,6 @@ public sealed record RedisPort(
 /// </summary>
 public static class RedisServer
 {
-    private const byte TlsHandshakeRecordType = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)
-
     /// <summary>Listens on a port.</summary>
     /// <param name="builder">The host.</param>
     /// <param name="port">The port.</param>
@@ -105,7 +101,7 @@ public static class RedisServer
     }
 
     // One port serves clients with and without TLS. The first byte of a connection decides. serveWithTls is the
-    // middleware that UseHttps adds below. A connection without TLS bypasses that middleware and goes directly to
+    // middleware that UseTls adds below. A connection without TLS bypasses that middleware and goes directly to
     // ServeAsync.
     private static void UseTlsOnDemand(ListenOptions listen, RedisPort port, CertificateFiles certificates)
     {
@@ -129,21 +125,7 @@ public static class RedisServer
                 }
             }
         );
-        var refusals = services.GetRequiredService<TlsRefusals>();
-        listen.UseHttps(
-            new TlsHandshakeCallbackOptions
-            {
-                HandshakeTimeout = services.GetRequiredService<ServerOptions>().TlsHandshakeTimeout,
-                OnConnection = context =>
-                {
-                    SslServerAuthenticationOptions options = certificates.ForServer(onRefused: problem =>
-                        refusals.Log(context.Connection.RemoteEndPoint, problem)
-                    );
-                    return ValueTask.FromResult(options);
-                },
-            }
-        );
-        listen.UseCloseNotify();
+        listen.UseTls(certificates);
     }
 
     private static async Task ServeAsync(ConnectionContext connection, IServiceProvider services, RedisPort port)
@@ -160,7 +142,7 @@ public static class RedisServer
         try
         {
             ReadResult read = await input.ReadAsync();
-            bool isTls = read.Buffer.FirstSpan is [TlsHandshakeRecordType, ..];
+            bool isTls = read.Buffer.FirstSpan is [ClientHello.RecordType, ..];
             input.AdvanceTo(read.Buffer.Start); // consumes nothing, so the next reader gets the same bytes
             return isTls;
         }

@@ -24,11 +24,13 @@ internal sealed class GatewayProcess : IDisposable
         int port,
         string directory,
         IEnumerable<string> settings,
-        NetworkNamespace? network = null
+        NetworkNamespace? network = null,
+        IReadOnlyList<string>? prefix = null
     )
     {
         IReadOnlyList<string> command =
         [
+            .. prefix ?? [],
             .. Programs.Gateway,
             .. new[] { $"Node:Address={address}", $"Http:Port={port}" }
                 .Concat(settings)

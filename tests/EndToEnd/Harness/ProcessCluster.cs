@@ -37,6 +37,12 @@ internal sealed record ClusterShape
     /// <summary>More settings for every node, as <c>Section:Name=value</c> below <c>Diststore:</c>.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
+    /// <summary>The access token that the test sends to the nodes, if their settings require one.</summary>
+    public string? Token { get; init; }
+
+    /// <summary>The command that starts a gateway, such as <c>env</c> with variables.</summary>
+    public IReadOnlyList<string> GatewayPrefix { get; init; } = [];
+
     /// <summary>Returns more settings for one node, by its name.</summary>
     public Func<string, IReadOnlyList<string>> SettingsOf { get; init; } = static _ => [];
 }
@@ -56,6 +62,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
     private readonly SeparateVoter? _voter;
     private readonly NetworkNamespace? _network;
     private readonly string[] _gatewaySettings;
+    private readonly IReadOnlyList<string> _gatewayPrefix;
     private readonly string[] _nodeSettings;
     private readonly int _http;
     private readonly List<SiloProcess> _others = [];
@@ -109,6 +116,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
                     shape.Prefix(node.name)
                 )),
         ];
+        _gatewayPrefix = shape.GatewayPrefix;
+        Array.ForEach(_nodes, node => node.Http.UseToken(shape.Token));
     }
 
     /// <summary>The name of the cluster.</summary>
@@ -226,7 +235,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
             GatewayPort,
             _directory.Path,
             [.. _gatewaySettings, .. settings],
-            machine
+            machine,
+            _gatewayPrefix
         );
 
     /// <summary>Waits until every running node sees all running nodes and no others.</summary>

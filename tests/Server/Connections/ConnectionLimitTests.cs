@@ -29,25 +29,6 @@ public sealed class ConnectionLimitTests
         Assert.Equal(0, limit.Count);
     }
 
-    [Theory]
-    [InlineData(1, true)]
-    [InlineData(60, false)]
-    public async Task A_connection_without_any_request_is_replaced_before_one_in_recent_use(
-        int idleSeconds,
-        bool isRecent
-    )
-    {
-        var budget = new MemoryBudget(1 << 20, _time);
-        await using var connection = new Connection();
-        var account = new ClientAccount(budget, static _ => { });
-        var used = new TrackedConnection(connection, account, _time) { IsAuthenticated = true };
-        Assert.True(used.TryBeginRequest());
-        used.EndRequest();
-        _time.AdvanceSeconds(idleSeconds);
-        var unused = new TrackedConnection(connection, account, _time) { IsAuthenticated = true };
-        Assert.Same(isRecent ? unused : used, new[] { used, unused }.MinBy(static tracked => tracked.ClosingOrder));
-    }
-
     [Fact]
     public async Task A_connection_whose_client_reads_nothing_can_be_replaced()
     {
@@ -56,7 +37,7 @@ public sealed class ConnectionLimitTests
         Task served = limit.ServeAsync(unread, connection =>
         {
             TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-            tracked.IsAuthenticated = true;
+            Assert.True(limit.TryEstablish(tracked));
             Assert.True(tracked.TryBeginRequest());
             tracked.Account.Sending.BeginWait();
             return unread.Flush.Task;
@@ -79,7 +60,7 @@ public sealed class ConnectionLimitTests
         Task served = limit.ServeAsync(slow, connection =>
         {
             tracked = connection.Features.Get<TrackedConnection>()!;
-            tracked.IsAuthenticated = true;
+            Assert.True(limit.TryEstablish(tracked));
             Assert.True(tracked.TryBeginRequest());
             return slow.Flush.Task;
         });
@@ -109,12 +90,12 @@ public sealed class ConnectionLimitTests
         await using var idle = new Connection();
         Task served = limit.ServeAsync(stalled, _ => stalled.Flush.Task);
         TrackedConnection tracked = stalled.Features.Get<TrackedConnection>()!;
-        tracked.IsAuthenticated = true;
+        Assert.True(limit.TryEstablish(tracked));
         Assert.True(tracked.TryBeginRequest() && tracked.Account.TryReserve(100_000));
         tracked.Account.Sending.BeginWait();
         _time.AdvanceSeconds(10);
         Task replaced = limit.ServeAsync(idle, static _ => Task.CompletedTask);
-        idle.Features.Get<TrackedConnection>()!.IsAuthenticated = true;
+        Assert.True(limit.TryEstablish(idle.Features.Get<TrackedConnection>()!));
         Assert.True(await TryEnterAsync(limit));
         Assert.False(tracked.Account.HasEnded);
 
@@ -131,7 +112,7 @@ public sealed class ConnectionLimitTests
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-        tracked.IsAuthenticated = true;
+        Assert.True(limit.TryEstablish(tracked));
         Assert.True(tracked.TryBeginRequest() && tracked.TryBeginRequest());
         tracked.EndRequest();
         Assert.False(await TryEnterAsync(limit));
@@ -143,40 +124,32 @@ public sealed class ConnectionLimitTests
     }
 
     [Fact]
-    public async Task Connections_without_a_valid_token_are_replaced_first()
+    public async Task New_connections_displace_only_each_other()
     {
-        using var limit = NewLimit(3);
-        await using Connection idle = new(),
-            busy = new(),
-            unknown = new();
-        Task[] served =
-        [
-            .. new[] { idle, busy, unknown }.Select(one =>
-            {
-                _time.AdvanceSeconds(1);
-                return limit.ServeAsync(one, connection =>
-                {
-                    TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
-                    tracked.IsAuthenticated = one != unknown;
-                    Assert.True(one == idle || tracked.TryBeginRequest());
-                    return one.Flush.Task;
-                });
-            }),
-        ];
+        using var limit = NewLimit(1);
+        TrackedConnection idle = Open(limit);
+        Assert.True(limit.TryEstablish(idle));
+        _time.AdvanceSeconds(3600);
+
+        TrackedConnection[] strangers = [.. Enumerable.Range(0, 100).Select(_ => Open(limit))];
+
+        Assert.False(limit.TryEstablish(strangers.First(static stranger => stranger.Account.HasEnded)));
+        Assert.False(idle.Account.HasEnded);
+        Assert.Equal(ConnectionLimit.SpareConnections, strangers.Count(static stranger => !stranger.Account.HasEnded));
         Assert.True(await TryEnterAsync(limit));
-        Assert.True(unknown.ConnectionClosed.WaitHandle.WaitOne(Deadline));
-        Assert.Equal(
-            [false, false, true],
-            new[] { idle, busy, unknown }.Select(static one => one.ConnectionClosed.IsCancellationRequested)
-        );
-        Assert.True(await TryEnterAsync(limit));
-        foreach (Connection one in new[] { idle, busy, unknown })
+        Assert.True(idle.Account.HasEnded);
+    }
+
+    [Fact]
+    public void New_connections_share_an_eighth_of_the_memory()
+    {
+        using var limit = new ConnectionLimit(1000, new MemoryBudget(64 << 20, _time), _time, NullLogger.Instance);
+        for (int i = 0; i < 100; i++)
         {
-            one.Abort(new ConnectionAbortedException());
-            one.Flush.SetResult(default);
+            Open(limit).AsNew.Charge(256 * 1024);
         }
 
-        await Task.WhenAll(served).WaitAsync(Deadline);
+        Assert.InRange(limit.Count, 30, 32);
     }
 
     [Fact]
@@ -194,6 +167,13 @@ public sealed class ConnectionLimitTests
         await served.WaitAsync(Deadline);
     }
 
+    private static TrackedConnection Open(ConnectionLimit limit)
+    {
+        var connection = new Connection();
+        _ = limit.ServeAsync(connection, _ => connection.Flush.Task);
+        return connection.Features.Get<TrackedConnection>()!;
+    }
+
     private static async Task<bool> TryEnterAsync(ConnectionLimit limit)
     {
         bool isServed = false;
@@ -201,7 +181,7 @@ public sealed class ConnectionLimitTests
         await limit
             .ServeAsync(connection, connection =>
             {
-                isServed = true;
+                isServed = limit.TryEstablish(connection.Features.Get<TrackedConnection>()!);
                 connection.Abort(new ConnectionAbortedException());
                 return Task.CompletedTask;
             })

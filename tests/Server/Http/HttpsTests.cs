@@ -153,13 +153,17 @@ public sealed class HttpsTests : IDisposable
             certificates: _folder.Open()
         );
         using TcpClient silent = await TlsClients.OpenAsync(server);
-        using TcpClient second = await TlsClients.OpenAsync(server);
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
-        await Eventually.TrueAsync(() => Task.FromResult(limit.Count == 2));
+        await Eventually.TrueAsync(() => limit.Count == 1);
+        TcpClient[] others = await Task.WhenAll(
+            Enumerable.Range(1, ConnectionLimit.SpareConnections - 1).Select(_ => TlsClients.OpenAsync(server))
+        );
+        await Eventually.TrueAsync(() => limit.Count == ConnectionLimit.SpareConnections);
         using SslStream stream = await _authority.ConnectAsync(server);
         Assert.Equal(404, await GetAsync(stream));
         Assert.True(await IsClosedAsync(silent));
-        Assert.Equal(2, limit.Count);
+        Assert.Equal(ConnectionLimit.SpareConnections, limit.Count);
+        Array.ForEach(others, static other => other.Dispose());
     }
 
     [Fact]

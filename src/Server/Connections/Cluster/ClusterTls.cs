@@ -1,4 +1,3 @@
-using System.IO.Pipelines;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -20,8 +19,6 @@ namespace Diststore.Server.Connections.Cluster;
 /// </remarks>
 internal static class ClusterTls
 {
-    private const byte TlsHandshakeRecordType = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)
-
     private static readonly Lazy<SslStreamCertificateContext> Certificate = new(CreateCertificate);
 
     /// <summary>The SHA-256 of this process's certificate.</summary>
@@ -31,16 +28,9 @@ internal static class ClusterTls
     public static byte[] ServerHash(ConnectionContext connection) =>
         connection.Features.Get<ITlsConnectionFeature>()!.RemoteCertificate!.GetCertHash(HashAlgorithmName.SHA256);
 
-    /// <summary>Decrypts the connections that clients open, and refuses those without TLS.</summary>
+    /// <summary>Decrypts the connections that clients open.</summary>
     public static void Accept(IConnectionBuilder builder)
     {
-        builder.Use(static next =>
-            async connection =>
-            {
-                await RequireTlsAsync(connection.Transport.Input, OpeningConnection.Of(connection).Timeout);
-                await next(connection);
-            }
-        );
         SslStreamCertificateContext certificate = Certificate.Value;
         builder.UseServerTls(
             new TlsOptions
@@ -77,17 +67,6 @@ internal static class ClusterTls
                 },
             }
         );
-
-    private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellationToken)
-    {
-        ReadResult read = await reader.ReadAsync(cancellationToken);
-        bool isTls = !read.Buffer.IsEmpty && read.Buffer.FirstSpan[0] == TlsHandshakeRecordType;
-        reader.AdvanceTo(read.Buffer.Start); // consumes nothing, so TLS gets the same bytes
-        if (!isTls)
-        {
-            throw new HandshakeException(Handshake.NoHello);
-        }
-    }
 
     private static SslStreamCertificateContext CreateCertificate()
     {

@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using System.Net;
 using Diststore.Core.Model.Monitoring;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Connections.Cluster;
@@ -30,8 +31,7 @@ public sealed partial class ConnectionGuard(
     public const string MeterName = "Diststore.Connections";
 
     /// <summary>
-    /// The maximum number of unfinished handshakes of clients. Beyond this number, the oldest handshake of the address
-    /// with the most unfinished handshakes is aborted.
+    /// The maximum number of unfinished handshakes of clients. Beyond it, <see cref="NewConnections"/> evicts one.
     /// </summary>
     public const int MaxPending = 1000;
 
@@ -40,28 +40,31 @@ public sealed partial class ConnectionGuard(
     /// </summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
 
+    private const int MaxPendingBytes = 16 * 1024 * 1024;
+    private const int HandshakesPerSecond = 100; // the largest cluster then connects to a restarted node in time
     private const int MaxLinesPerPeriod = 1000; // for all addresses together; further problems are not logged
     private const int MaxLinesPerAddress = 5; // otherwise a peer could fill the log by varying a problem's text
     private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     private readonly Counter<long>? _refusedCounter = CreateCounter(meter);
     private readonly Lock _lock = new();
-    private readonly List<OpeningConnection> _pending = []; // clients in a handshake, oldest first; guarded by _lock
+    private readonly NewConnections _pending = new(MaxPendingBytes, time);
+    private readonly HandshakeQueue _handshakes = new(HandshakesPerSecond, time);
 
     // The timestamp at which each problem was logged. Guarded by _lock.
     private readonly Dictionary<PeerProblem, long> _logged = [];
 
     /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
     /// <remarks>
-    /// Adds three layers. The outer layer limits the time and reports failures, the middle layer is TLS, and the inner
-    /// layer runs the <see cref="Handshake"/>. <see cref="Connect"/> does the same for the other end.
+    /// Adds four layers. The first limits the time and reports failures, the second limits the cost of strangers, the
+    /// third is TLS, and the last runs the <see cref="Handshake"/>. <see cref="Connect"/> is the other end.
     /// </remarks>
     public void Accept(IConnectionBuilder builder, ClusterPort port, IReadOnlyList<string> clusterKeys)
     {
         builder.Use(next =>
             async connection =>
             {
-                string? problem = await ServeAsync(connection, next, onOpening: AddPending);
+                string? problem = await ServeAsync(connection, next);
                 if (problem is not null)
                 {
                     _refusedCounter?.Add(1, new KeyValuePair<string, object?>("port", port.ToString()));
@@ -76,6 +79,7 @@ public sealed partial class ConnectionGuard(
                 }
             }
         );
+        builder.Use(next => connection => AdmitAsync(connection, next));
         ClusterTls.Accept(builder);
         builder.Use(next =>
             async connection =>
@@ -89,7 +93,8 @@ public sealed partial class ConnectionGuard(
                     Handshake.TranscriptEnd(clusterId, ClusterTls.OwnHash),
                     opening.Timeout
                 );
-                Complete(opening);
+                _pending.Remove(connection.Features.GetRequiredFeature<NewConnection>());
+                opening.Complete();
                 await next(connection);
             }
         );
@@ -101,7 +106,7 @@ public sealed partial class ConnectionGuard(
         builder.Use(next =>
             async connection =>
             {
-                string? problem = await ServeAsync(connection, next, onOpening: null);
+                string? problem = await ServeAsync(connection, next);
                 if (problem is not null)
                 {
                     IPAddress address = AddressOf(connection);
@@ -128,21 +133,16 @@ public sealed partial class ConnectionGuard(
                     transcriptEnd,
                     opening.Timeout
                 );
-                Complete(opening);
+                opening.Complete();
                 await next(connection);
             }
         );
     }
 
     // Serves a connection. Returns null after a successful handshake, or else the reason for the failure.
-    private async Task<string?> ServeAsync(
-        ConnectionContext connection,
-        ConnectionDelegate next,
-        Action<OpeningConnection>? onOpening
-    )
+    private async Task<string?> ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         using var opening = new OpeningConnection(connection, Timeout, time);
-        onOpening?.Invoke(opening);
         try
         {
             await next(connection);
@@ -151,10 +151,6 @@ public sealed partial class ConnectionGuard(
         {
             opening.Problem ??= DescribeFailure(opening, exception);
             opening.HasOtherProtocol = exception is HandshakeException { IsOtherProtocol: true };
-        }
-        finally
-        {
-            RemovePending(opening);
         }
 
         if (opening.IsOpen)
@@ -184,39 +180,41 @@ public sealed partial class ConnectionGuard(
         };
     }
 
-    private void Complete(OpeningConnection opening)
+    // Counts a connection as new until its handshakes are complete, and lets it wait for the first one.
+    private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate next)
     {
-        opening.Complete();
-        RemovePending(opening);
-    }
-
-    private void AddPending(OpeningConnection opening)
-    {
-        OpeningConnection? dropped = null;
-        lock (_lock)
+        OpeningConnection opening = OpeningConnection.Of(connection);
+        NewConnection asNew = _pending.Add(connection.RemoteEndPoint, MaxPending, Evict);
+        connection.Features.Set(asNew);
+        try
         {
-            _pending.Add(opening);
-            if (_pending.Count > MaxPending)
+            await NewConnectionPipe.ServeAsync(connection, asNew, WaitAndServeAsync);
+        }
+        finally
+        {
+            _pending.Remove(asNew);
+        }
+
+        async Task WaitAndServeAsync(ConnectionContext context)
+        {
+            var pipe = (NewConnectionPipe)context.Transport;
+            if (!await pipe.TryReadHelloAsync(opening.Timeout))
             {
-                // Drops a handshake of the address that has the most unfinished handshakes. So a flood from one address
-                // does not block other addresses.
-                IEnumerable<OpeningConnection> ofBusiestAddress = _pending
-                    .GroupBy(static pending => AddressOf(pending.Connection))
-                    .MaxBy(static group => group.Count())!;
-                dropped = ofBusiestAddress.First();
-                dropped.Problem = "had too many unfinished handshakes";
-                _pending.Remove(dropped);
+                throw new HandshakeException(Handshake.NoHello);
+            }
+
+            opening.RestartTimeout(System.Threading.Timeout.InfiniteTimeSpan);
+            if (await _handshakes.TryWaitAsync(pipe))
+            {
+                opening.RestartTimeout(Timeout);
+                await next(context);
             }
         }
 
-        dropped?.Connection.Abort(new ConnectionAbortedException("too many unfinished handshakes"));
-    }
-
-    private void RemovePending(OpeningConnection opening)
-    {
-        lock (_lock)
+        void Evict()
         {
-            _pending.Remove(opening);
+            opening.Problem = "had too many unfinished handshakes";
+            connection.Abort(new ConnectionAbortedException("too many unfinished handshakes"));
         }
     }
 

@@ -12,7 +12,6 @@ internal sealed class OpeningConnection : IDisposable
 
     public OpeningConnection(ConnectionContext connection, TimeSpan timeout, TimeProvider time)
     {
-        Connection = connection;
         _timeout = new CancellationTokenSource(timeout, time);
         _abort = _timeout.Token.UnsafeRegister(
             static state =>
@@ -21,8 +20,6 @@ internal sealed class OpeningConnection : IDisposable
         );
         connection.Features.Set(this);
     }
-
-    public ConnectionContext Connection { get; }
 
     /// <summary>Cancelled when the connection has not been opened in time.</summary>
     public CancellationToken Timeout => _timeout.Token;
@@ -44,6 +41,9 @@ internal sealed class OpeningConnection : IDisposable
 
     /// <summary>Returns the feature of a connection that is being opened.</summary>
     public static OpeningConnection Of(ConnectionContext connection) => connection.Features.Get<OpeningConnection>()!;
+
+    /// <summary>Replaces the remaining time.</summary>
+    public void RestartTimeout(TimeSpan timeout) => _timeout.CancelAfter(timeout);
 
     /// <summary>Ends the timeout, because the connection is open.</summary>
     public void Complete()

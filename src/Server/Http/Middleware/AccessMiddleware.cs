@@ -14,7 +14,12 @@ namespace Diststore.Server.Http.Middleware;
 /// request, but only on a route with <c>RouteMetadata.AbortedOnRevocation</c>. Also refuses an idempotency key on a
 /// route that does not support one.
 /// </summary>
-internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator tokens, AuditLog audit)
+internal sealed class AccessMiddleware(
+    RequestDelegate next,
+    TokenAuthenticator tokens,
+    AuditLog audit,
+    ConnectionLimit connections
+)
 {
     private static readonly ApiProblem IdempotencyKeyNotSupported = ApiProblem.BadRequest(
         $"{KnownHeaders.IdempotencyKey} is not supported here, "
@@ -25,10 +30,11 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
     {
         Endpoint route = context.GetEndpoint()!;
         var tokenOwner = TokenPrincipal.Of(context);
-        bool needsNoToken = tokens.AllowsEveryRequest;
-        if (tokenOwner is not null || needsNoToken)
+        bool isAccepted = tokenOwner is not null || tokens.AllowsEveryRequest;
+        if (isAccepted && !connections.TryEstablish(context.Features.GetRequiredFeature<TrackedConnection>()))
         {
-            context.Features.GetRequiredFeature<TrackedConnection>().IsAuthenticated = true;
+            context.Abort();
+            return Task.CompletedTask;
         }
 
         if (tokenOwner?.Prefix is not null || audit.RecordsAllRequestsOf(route))
