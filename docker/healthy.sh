@@ -6,7 +6,9 @@
 address=${Diststore__Node__Address:-127.0.0.1}
 request() { printf 'GET /health/ready HTTP/1.1\r\nHost: %s:%s\r\nConnection: close\r\n\r\n' "$address" "$port"; }
 
-if [[ ${Diststore__Http__Enabled:-true} == [Ff]alse ]]; then
+plain=${Diststore__Security__PlainClients:-Anywhere}
+if [[ ${plain,,} == loopback && $address != 127.* ]]; then address=127.0.0.1; fi
+if [[ ${plain,,} == nowhere ]]; then
     port=${Diststore__Https__Port:-$2}
     # The program's own certificate identifies this client too, if the server needs one.
     own=()

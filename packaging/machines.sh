@@ -79,7 +79,7 @@ make_base() {
   [[ $mirror ]] || mirror=$(awk '$1 == "deb" { for (i = 2; i <= NF; i++) if ($i ~ /^[a-z]+:\/\//) { print $i; exit } }' /etc/apt/sources.list)
   release=$(. /etc/os-release && echo "$VERSION_CODENAME")
   mkdir -p "$base"
-  debootstrap --variant=minbase --include=adduser,libssl3,libstdc++6,systemd,sysvinit-core "$release" "$base" "$mirror" >"$work/debootstrap.log" 2>&1
+  debootstrap --variant=minbase --include=adduser,libssl3,libstdc++6,openssl,systemd,sysvinit-core "$release" "$base" "$mirror" >"$work/debootstrap.log" 2>&1
   rm -rf "$base"/var/cache/apt/archives/*.deb
 }
 

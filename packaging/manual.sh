@@ -40,7 +40,10 @@ The settings of this machine's node. The service starts only if this file exists
 The settings of this machine's gateway. The service starts only if this file exists.
 .TP
 .I /etc/diststore/secrets
-The cluster key, the access tokens and the admin token.
+The cluster key, the access tokens, the admin token, and the keys for TLS.
+.TP
+.I /etc/diststore/ca.pem
+The certificate authorities that the commands trust.
 .TP
 .I /usr/share/doc/diststore/settings.md.gz
 All settings, with their defaults.

@@ -2,10 +2,11 @@
 # Sourced by test.sh. The tests with several machines. All but the last use one cluster, and build on each other. Its
 # nodes are a, b, c and the cache-only node web. The machines have the same host name, so each needs --name.
 
-node_a=http://${address[a]}:8181
+node_a=https://${address[a]}:8444
+ca=$work/ca.pem
 api=http://${address[gateway]}:8080
 
-ask() { nsenter --net="/run/netns/$id-hub" curl -s -m 10 -H "@$work/header" "$@"; }
+ask() { nsenter --net="/run/netns/$id-hub" curl -s -m 10 --cacert "$ca" -H "@$work/header" "$@"; }
 view() { ask "$api/v1/cluster"; }
 of_view() { view | grep -o "\"$1\":\"[^\"]*\"" | head -n 1 | cut -d'"' -f4; }
 two_masters() {
@@ -45,7 +46,7 @@ start_load() {
 # ask_on FILE METHOD ARGUMENT...: sends fifty requests a second. Writes the status, time and URL of each to the file.
 ask_on() {
   : >"$work/$1" # otherwise `answers` could count those of the last load
-  nsenter --net="/run/netns/$id-hub" stdbuf -oL curl -s --rate 50/s -m 30 -H "@$work/header" -o /dev/null \
+  nsenter --net="/run/netns/$id-hub" stdbuf -oL curl -s --rate 50/s -m 30 --cacert "$ca" -H "@$work/header" -o /dev/null \
     -w "$2 %{http_code} %{time_total} %{url}\n" -X "$2" "${@:3}" >"$work/$1" &
   load+=($!)
 }
@@ -74,6 +75,7 @@ test_growth() {
   local name process joins=()
   new_machines a b c
   exits 0 a init --name a
+  cp "$work/a/etc/diststore/ca.pem" "$ca"
   echo "Authorization: Bearer $(<"$work/a/etc/diststore/secrets/admin-token")" >"$work/header"
   nsenter --net="/run/netns/$id-a" curl -fsS -H "@$work/header" -X PUT -d value 'http://127.0.0.1:8181/v1/kv/key-[1-200]' >/dev/null
   exits 2 a join-file
@@ -106,7 +108,9 @@ test_web_servers() {
   step "a gateway joins, and a cache-only node whose ports are blocked at first"
   local name
   new_machines gateway web
-  join_file a --gateway | exits 0 gateway join - --name gateway --address "${address[gateway]}"
+  join_file a --gateway | exits 2 gateway join - --name gateway --address "${address[gateway]}"
+  said gateway "--no-tls"
+  join_file a --gateway | exits 0 gateway join - --name gateway --address "${address[gateway]}" --no-tls
   said gateway "diststore-gateway is ready"
   [[ $(ask "$api/v1/kv/key-200") == value ]] || fail "the gateway does not serve a key"
   if on gateway service diststored status >/dev/null; then fail "a node runs beside the gateway"; fi
@@ -124,7 +128,8 @@ test_web_servers() {
   unblock 11111
   exits 0 web join - <"$work/join-file"
   said web "diststored is ready"
-  [[ $(ask "http://${address[web]}:8181/v1/kv/key-200") == value ]] || fail "the cache-only node does not serve a key"
+  [[ $(nsenter --net="/run/netns/$id-web" curl -s -m 10 -H "@$work/header" http://127.0.0.1:8181/v1/kv/key-200) == value ]] ||
+    fail "the cache-only node does not serve a key"
   on a diststore check --nodes a,b,c,web --gateways 1 --wait 2m
   [[ $(voters_at a) == 3 ]] || fail "a further machine has changed the voters"
   for name in gateway web; do
@@ -147,10 +152,15 @@ spread() (
 
 # answers_token NAME STATUS REPLY: succeeds if a machine answers the token of shop so, by HTTP and at its Redis port.
 answers_token() {
-  local port=8181 hub=(nsenter --net="/run/netns/$id-hub")
-  if [[ $1 == gateway ]]; then port=8080; fi
-  [[ $("${hub[@]}" curl -s -m 10 -o /dev/null -w '%{http_code}' --oauth2-bearer "$shop" "http://${address[$1]}:$port/v1/kv/key-1") == "$2" &&
-    $(REDISCLI_AUTH=$shop "${hub[@]}" timeout 10 redis-cli -h "${address[$1]}" GET key-1 2>&1) == *"$3"* ]]
+  local from=hub host=${address[$1]} url tls=()
+  case $1 in
+    gateway) url=$api ;;
+    web) from=web host=127.0.0.1 url=http://127.0.0.1:8181 ;;
+    *) url=https://$host:8444 tls=(--tls --cacert "$ca") ;;
+  esac
+  local client=(nsenter --net="/run/netns/$id-$from")
+  [[ $("${client[@]}" curl -s -m 10 --cacert "$ca" -o /dev/null -w '%{http_code}' --oauth2-bearer "$shop" "$url/v1/kv/key-1") == "$2" &&
+    $(REDISCLI_AUTH=$shop "${client[@]}" timeout 10 redis-cli "${tls[@]}" -h "$host" GET key-1 2>&1) == *"$3"* ]]
 }
 warns_of_tokens() {
   local status=0
@@ -200,15 +210,15 @@ test_killed_join() {
   exits 0 second join - --name second <"$work/join-file"
   said second "The cluster waits for ${address[last]}."
   on last update-rc.d diststored disable
-  for file in cluster-key tokens admin-token; do
+  for file in secrets/{cluster-key,tokens,admin-token} ca.pem secrets/{ca-key,server}.pem; do
     count=$((count + 1))
-    kill_join_at_rename last "$count" "secrets/$file"
+    kill_join_at_rename last "$count" "$file"
     hides_secrets last
   done
   kill_join_after last '*.partial --probe'
   on last service diststored start >>"$work/last.log" # as at a boot
   [[ -z $(running_in last) ]] || fail "a node has started before its settings were complete"
-  kill_join_at_rename last 4 diststore.json
+  kill_join_at_rename last $((count + 1)) diststore.json
   kill_join_after last 'update-rc.d diststored enable'
   kill_join_after last 'service diststored start*'
   kill_join_after last '*diststore.json --probe'

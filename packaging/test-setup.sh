@@ -27,6 +27,8 @@ join_file() { traced "$1" join-file "${@:2}" 2>>"$work/$1.log"; }
 hides_secrets() {
   local name found
   find "$work"/upper/*/etc/diststore/secrets \( -name 'cluster-key*' -o -name 'admin-token*' \) -exec cat {} + >>"$work/secrets"
+  # The second line of a private key has its last secret bytes.
+  find "$work"/upper/*/etc/diststore/secrets -name '*.pem*' -exec sed -n '/BEGIN PRIVATE KEY/{n;n;p}' {} + >>"$work/secrets"
   grep -q -- '"--probe"' "$work/programs" || fail "the programs that diststore starts are not recorded"
   found=$(grep -rlF -f "$work/secrets" "$work/programs" "$work"/*.log "$work"/upper/*/var/log || true)
   [[ -z $found ]] || fail "a secret is in $found"

@@ -125,12 +125,14 @@ roll() {
 
 # The earlier tests check how the new package sets a cluster up. So this test sets the same machines up again.
 set_up_old_cluster() {
-  local name
+  local name plain=()
   for name in a b c web gateway; do
     on "$name" dpkg -P diststore >>"$work/$name.log" 2>&1
     install_on "$name" "$old_package"
   done
-  exits 0 a init "${address[a]}" "${address[b]}" "${address[c]}" --name a
+  # The clients of this test call the gateway and the cache-only node from the hub. An old package may lack the option.
+  if [[ $(on a diststore init --help) == *--no-tls* ]]; then plain=(--no-tls); fi
+  exits 0 a init "${address[a]}" "${address[b]}" "${address[c]}" --name a "${plain[@]}"
   echo "Authorization: Bearer $(<"$work/a/etc/diststore/secrets/admin-token")" >"$work/header"
   for name in b c; do join_file a | exits 0 "$name" join - --name "$name"; done
   join_file a --cache-only | exits 0 web join - --name web

@@ -150,6 +150,8 @@ for program in diststore diststored diststore-gateway; do has "$(on lone $progra
 [[ $(on lone stat -c '%a %U' /var/lib/diststore /etc/diststore/secrets) == $'700 diststore\n2750 root' ]] || fail "wrong owner or mode of a folder"
 [[ $(on lone stat -c '%a %U %G' /etc/diststore/secrets/{cluster-key,tokens,admin-token}) == $'640 root diststore\n640 root diststore\n600 root diststore' ]] ||
   fail "wrong owner or mode of a secret"
+[[ $(on lone stat -c '%a %U %G' /etc/diststore/{ca.pem,secrets/{server,ca-key}.pem}) == $'644 root root\n640 root diststore\n600 root diststore' ]] ||
+  fail "wrong owner or mode of a file for TLS"
 hides_secrets lone
 
 step "systemd verifies the units"
@@ -262,6 +264,8 @@ else
   within diststore init "${address[booted]}" >>"$work/booted.log" 2>&1 || fail "a new address under systemd"
   until_ok 30 "diststored is active again" within systemctl is-active --quiet diststored
   [[ $(within diststore get greeting) == hello ]] || fail "data is missing after a restart"
+  # The upgrade must find the running node, although the settings have another port now.
+  within sed -i 's/8444/8445/' /etc/diststore/diststore.json
   cp "$work/next.deb" "$work/booted/root/next.deb"
   within dpkg -i /root/next.deb >>"$work/booted.log" 2>&1 || fail "the upgrade"
   rm "$work/booted/root/next.deb"

@@ -28,7 +28,12 @@ internal static class StartupBanner
         }
 
         AppendExamples(text, nodes);
-        text.AppendLine($"Open {first.Url}/ in a browser to see the cluster.");
+
+        // A browser does not know the CA that init creates.
+        string dashboard = first.PlainHttpAddresses is [var plain, ..]
+            ? $"http://{plain}:{first.Http.Port}"
+            : first.Url;
+        text.AppendLine($"Open {dashboard}/ in a browser to see the cluster.");
         text.Append("Ctrl-C stops.");
         return text.ToString();
     }
@@ -41,8 +46,7 @@ internal static class StartupBanner
         string curl = OperatingSystem.IsWindows() ? "curl.exe" : "curl";
         string redisCli = "redis-cli";
 
-        // Without plain HTTP, the node serves only TLS, so the examples need the CA's certificate.
-        if (!first.Http.Enabled)
+        if (first.Certificate is not null)
         {
             curl += " --cacert \"$CA_FILE\"";
             redisCli += " --tls --cacert \"$CA_FILE\"";

@@ -66,6 +66,14 @@ public sealed class GatewaySettingsTests
         Assert.Throws<ConfigurationException>(() => Good($"Redis:AnnouncedAddress={address}"));
 
     [Fact]
+    public void A_wildcard_address_cannot_keep_plain_clients_on_loopback()
+    {
+        string[] settings = ["Node:Address=0.0.0.0", "Security:AllowInsecure=true", "Security:PlainClients=Loopback"];
+        string problem = Assert.Throws<ConfigurationException>(() => Good(settings)).Message;
+        Assert.Contains("Security:PlainClients cannot be Loopback", problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_Redis_port_that_stays_on_loopback_causes_a_warning_with_the_remedy()
     {
         string[] exposed = ["Node:Address=10.0.0.1", "Security:AllowInsecure=true"];

@@ -26,15 +26,39 @@ public sealed class HttpsSettingsTests : IDisposable
         IReadOnlyList<SiloSettings> nodes = Read(3, ("Https:Port", "9443"));
         Assert.Equal([9443, 9444, 9445], nodes.Select(static node => node.Https.Port));
         Assert.Single(nodes.Select(static node => node.Certificate).Distinct());
-        Assert.Equal("node-1 http://127.0.0.1:8181", nodes[0].NameAndUrl);
+        Assert.Equal("node-1 https://127.0.0.1:9443", nodes[0].NameAndUrl);
         Assert.Empty(nodes[0].ToNodeServices().Warnings());
     }
 
-    [Fact]
-    public void Without_clear_text_the_URL_is_that_of_TLS()
+    [Theory]
+    [InlineData("Anywhere", false, "http://192.0.2.1:8181", "192.0.2.1", "192.0.2.1")]
+    [InlineData("Anywhere", true, "https://192.0.2.1:8444", "192.0.2.1", "192.0.2.1")]
+    [InlineData("Loopback", false, "http://127.0.0.1:8181", "127.0.0.1", null)]
+    [InlineData("Loopback", true, "https://192.0.2.1:8444", "127.0.0.1", "192.0.2.1")]
+    [InlineData("Nowhere", true, "https://192.0.2.1:8444", "", "192.0.2.1")]
+    public void Ports_without_TLS_listen_only_where_plain_clients_are_allowed(
+        string plainClients,
+        bool hasCertificate,
+        string url,
+        string plainHttp,
+        string? announced
+    )
     {
-        SiloSettings node = Assert.Single(Read(null, ("Http:Enabled", "false")));
-        Assert.Equal(("https://127.0.0.1:8444", "https://127.0.0.1:8444"), (node.Url, node.ToNodeSettings().Url));
+        SiloSettings node = Read(
+            null,
+            ("Node:Address", "192.0.2.1"),
+            ("Redis:Port", "6379"),
+            ("Security:AllowInsecure", "true"),
+            ("Security:Tokens", "a-token-for-this-test"),
+            ("Security:PlainClients", plainClients),
+            ("Https:CertificateFile", hasCertificate ? _folder.Certificate.Path : null),
+            ("Https:KeyFile", hasCertificate ? _folder.Key.Path : null)
+        )[0];
+        Assert.Equal(url, node.ToNodeSettings().Url);
+        Assert.Equal(plainHttp, string.Join(' ', node.PlainHttpAddresses));
+        Assert.Equal(announced, node.RedisUrl?.Host);
+        Assert.Equal(announced ?? "127.0.0.1", node.RedisAddress.ToString());
+        Assert.Empty(node.Warnings);
     }
 
     [Fact]
@@ -49,8 +73,14 @@ public sealed class HttpsSettingsTests : IDisposable
     public void Invalid_combinations_are_refused()
     {
         Assert.Equal(
-            "Diststore:Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it.",
-            Problem(("Https:CertificateFile", null), ("Https:KeyFile", null), ("Http:Enabled", "false"))
+            "Diststore:Https:CertificateFile is missing. "
+                + "Security:PlainClients=Nowhere and the other files of Https need it.",
+            Problem(("Https:CertificateFile", null), ("Https:KeyFile", null), ("Security:PlainClients", "Nowhere"))
+        );
+        Assert.Contains(
+            "Anywhere, Loopback or Nowhere",
+            Problem(("Security:PlainClients", "7")),
+            StringComparison.Ordinal
         );
         Assert.Equal("Diststore:Https:KeyFile is missing.", Problem(("Https:KeyFile", null)));
         Assert.Equal(

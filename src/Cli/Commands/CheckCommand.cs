@@ -50,7 +50,7 @@ internal sealed class CheckCommand : CliCommand
             "Check the health of the cluster. Exit code 0: healthy, 1: warning, 2: critical or no response.",
             shared,
             "diststore check",
-            "diststore check --url http://10.0.0.11:8181,http://10.0.0.12:8181 --nodes 5",
+            "diststore check --url https://10.0.0.11:8444,https://10.0.0.12:8444 --nodes 5",
             "diststore check --masters 1",
             "diststore check --nodes a,b,c --wait 5m"
         )

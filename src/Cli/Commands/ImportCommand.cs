@@ -73,7 +73,7 @@ internal sealed class ImportCommand : ClusterCommand
             shared,
             "diststore import all.jsonl",
             "zcat images.jsonl.gz | diststore import --dry-run",
-            "diststore import redis://10.0.0.1:6379 --to redis://10.0.0.11:6379 --to-password-file token"
+            "diststore import redis://10.0.0.1:6379 --to rediss://10.0.0.11:6379 --to-password-file token"
         )
     {
         AddParameters(
@@ -154,18 +154,17 @@ internal sealed class ImportCommand : ClusterCommand
 
         RedisAddress sourceAddress = AddressOf(from, "source", parsed.GetValue(_fromPasswordFile));
         RedisAddress targetAddress = AddressOf(to, "target", parsed.GetValue(_toPasswordFile));
-        DiststoreClientOptions options = Shared.ClientOptionsOf(parsed);
         await using var source = await RedisClient.ConnectAsync(
             sourceAddress,
             "source",
-            options,
+            Shared.RedisOptionsOf(parsed, sourceAddress.Host),
             subscribes: follows,
             cancellationToken
         );
         await using var target = await RedisClient.ConnectAsync(
             targetAddress,
             "target",
-            options,
+            Shared.RedisOptionsOf(parsed, targetAddress.Host),
             subscribes: false,
             cancellationToken
         );

@@ -58,9 +58,40 @@ internal sealed class InitCommand : SetupCommand
             settings = folder.ReadSettings() is { } existing
                 ? await RepeatAsync(parsed, folder, existing, addresses, cancellationToken)
                 : await CreateAsync(parsed, folder, addresses, cancellationToken);
+            await new MachineSetup(Terminal, folder).RenewCertificateAsync(settings);
+        }
+
+        if (settings.HasCertificate && settings.Has("Security:PlainClients", "Loopback"))
+        {
+            await ExplainAccessAsync(folder, settings);
         }
 
         return await StartAsync(parsed, settings, cancellationToken);
+    }
+
+    private async Task ExplainAccessAsync(SettingsFolder folder, ServerSettings settings)
+    {
+        bool isLocal = ServerSettings.IsLoopback(settings.Address);
+        string machine = isLocal ? settings.Name : settings.Address;
+        string loopback = isLocal ? settings.Address : ServerSettings.Loopback;
+        int port = settings.HttpPort;
+        await Terminal.Error.WriteLineAsync(
+            $"""
+            To see the dashboard at http://127.0.0.1:{port}/ui/ on your own computer, run there:
+              ssh -L {port}:{loopback}:{port} {machine}
+            """
+        );
+        int redisPort = settings.PortOf("Redis:Port");
+        if (redisPort != 0)
+        {
+            string caFile = SettingsFolder.Quote(folder.CaPath);
+            await Terminal.Error.WriteLineAsync(
+                $"""
+                Programs on other machines need a gateway on their machine, or TLS:
+                  redis-cli --tls --cacert {caFile} -h {settings.Address} -p {redisPort} --askpass
+                """
+            );
+        }
     }
 
     private static void RequireListed(string own, string[] addresses)
@@ -79,11 +110,12 @@ internal sealed class InitCommand : SetupCommand
         if (addresses.Length < 3 || Machine.NamesMachine(parsed))
         {
             throw new UsageException(
-                "--print takes three or five addresses. --address, --name and --http-port belong to each machine's join"
+                "--print takes three or five addresses. "
+                    + "--address, --name, --http-port and --https-port belong to each machine's join"
             );
         }
 
-        JoinFile file = Machine.WithRedisPorts(parsed, JoinFile.ForNewCluster(addresses));
+        JoinFile file = Machine.WithRedisPorts(parsed, JoinFile.ForNewCluster(addresses, Machine.UsesTls(parsed)));
         await Terminal.Text.WriteLineAsync(file.ToLine());
         return ExitCode.Success;
     }
@@ -95,7 +127,8 @@ internal sealed class InitCommand : SetupCommand
         CancellationToken cancellationToken
     )
     {
-        JoinFile file = JoinFile.ForNewCluster(addresses.Length > 0 ? addresses : [ServerSettings.Loopback]);
+        string[] listed = addresses.Length > 0 ? addresses : [ServerSettings.Loopback];
+        JoinFile file = JoinFile.ForNewCluster(listed, Machine.UsesTls(parsed));
         ServerSettings settings = Machine.NewSettings(parsed, file, folder);
         RequireListed(settings.Address, file.Join);
         await new MachineSetup(Terminal, folder).CreateAsync(settings, file, cancellationToken);

@@ -16,7 +16,7 @@ internal sealed class JoinCommand : SetupCommand
     private readonly Option<bool> _update = new("--update")
     {
         Description =
-            "On a machine that has joined: replace its access tokens, its admin token and its list of addresses.",
+            "On a machine that has joined: replace its access tokens, its admin token, its CA and its addresses.",
     };
 
     public JoinCommand(SharedOptions shared)
@@ -67,9 +67,12 @@ internal sealed class JoinCommand : SetupCommand
                     return await PrintAsync(parsed, new DoneOutput(report), report);
                 }
 
+                await setup.RenewCertificateAsync(settings);
                 if (changes.Count > 0)
                 {
-                    Terminal.Report("this machine keeps its tokens and addresses; --update takes those of the file");
+                    Terminal.Report(
+                        "this machine keeps its tokens, CA and addresses; --update takes those of the file"
+                    );
                 }
             }
         }

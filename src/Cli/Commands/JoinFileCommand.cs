@@ -71,6 +71,11 @@ internal sealed class JoinFileCommand : CliCommand
                     : ofNode.ClusterKey,
             AdminToken = role == MachineRole.Node ? ofNode.AdminToken : null,
         };
+        if (role != MachineRole.Node && file.Authority is { } authority)
+        {
+            file = file with { Authority = authority with { Key = null } };
+        }
+
         await Terminal.Text.WriteLineAsync(file.ToLine());
         return ExitCode.Success;
     }
@@ -88,7 +93,11 @@ internal sealed class JoinFileCommand : CliCommand
             SharedOptions.ReadSecret(folder.AdminTokenPath),
             settings.PortOf("Redis:Port", JoinFile.DefaultRedisPort),
             settings.PortOf("Redis:LocalCachePort", JoinFile.DefaultRedisLocalCachePort)
-        );
+        )
+        {
+            Authority = folder.ReadAuthority(),
+            RequiresTls = settings.RequiresTls,
+        };
     }
 
     private Task<string> DeriveGatewayKeyAsync(JoinFile ofNode, CancellationToken cancellationToken)

@@ -21,14 +21,6 @@ internal abstract class SetupCommand : CliCommand
         CancellationToken cancellationToken
     )
     {
-        if (settings.IsOff("Http:Enabled"))
-        {
-            throw new UsageException(
-                "the settings are in place, but this command cannot wait for a server with Http:Enabled=false. "
-                    + $"Start {settings.Program} yourself, and add new voters with 'diststore voters add'"
-            );
-        }
-
         TimeSpan timeout = Shared.TimeoutOf(parsed, DefaultTimeoutSeconds);
         var start = new ServerStart(Terminal, Shared.FolderOf(parsed), settings, timeout);
         string outcome = await start.RunAsync(cancellationToken);

@@ -21,7 +21,7 @@ internal sealed class StepDownCommand : ClusterCommand
             "Move the role of a master to another node, without failed writes.",
             shared,
             "diststore step-down a",
-            "diststore step-down --url http://10.0.0.11:8181"
+            "diststore step-down --url https://10.0.0.11:8444"
         ) => AddParameters(_node);
 
     /// <inheritdoc/>

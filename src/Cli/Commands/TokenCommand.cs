@@ -64,7 +64,7 @@ internal sealed class TokenCommand : CliCommand
                 return ExitCode.Success;
             case ("revoke", { } name, null) when prefix is null:
                 ListedToken revoked = FindRevocable(folder, list, name);
-                await folder.WriteSecretAsync(folder.TokensPath, list.Remove(revoked).Text);
+                await folder.ReplaceAsync(folder.TokensPath, list.Remove(revoked).Text);
                 await ReportSpreadingAsync(
                     $"The token {revoked} is revoked on this machine only. "
                         + "Replace stored join files, because they still have it.",
@@ -97,7 +97,7 @@ internal sealed class TokenCommand : CliCommand
         }
 
         string token = JoinFile.NewSecret();
-        await folder.WriteSecretAsync(folder.TokensPath, list.Add(name, role, token, prefix).Text);
+        await folder.ReplaceAsync(folder.TokensPath, list.Add(name, role, token, prefix).Text);
         return token;
     }
 

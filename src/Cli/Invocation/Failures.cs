@@ -26,7 +26,7 @@ internal static class Failures
             ),
             DiststoreUnavailableException when exception.GetBaseException() is AuthenticationException => new(
                 ExitCode.Unavailable,
-                $"{MessageOf(exception)}; --ca-file names the CAs to trust"
+                $"{MessageOf(exception)}; --ca-file names the CAs to trust, and so does ca.pem beside the settings"
             ),
             DiststoreUnavailableException => new(ExitCode.Unavailable, MessageOf(exception)),
             DiststoreException { Problem: DiststoreProblem.Unauthorized } => new(

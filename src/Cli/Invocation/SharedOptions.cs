@@ -59,7 +59,9 @@ internal sealed class SharedOptions(Terminal terminal)
 
     private readonly Option<string?> _caFile = new("--ca-file")
     {
-        Description = "PEM file with the CAs of https addresses. Default: DISTSTORE_CA_FILE, or the CAs of the system.",
+        Description =
+            "PEM file with the CAs of https addresses. "
+            + "Default: DISTSTORE_CA_FILE, or ca.pem for this machine's cluster, or the CAs of the system.",
         HelpName = "FILE",
     };
 
@@ -67,7 +69,7 @@ internal sealed class SharedOptions(Terminal terminal)
     {
         Description =
             "PEM file with a client certificate and its key, for servers that require one. "
-            + "Default: DISTSTORE_CERT_FILE.",
+            + "Default: DISTSTORE_CERT_FILE, or secrets/client.pem for this machine's cluster.",
         HelpName = "FILE",
     };
 
@@ -155,14 +157,21 @@ internal sealed class SharedOptions(Terminal terminal)
         {
             Token = ReadSecret(tokenFile),
             AddressOrder = areFromSettings ? AddressOrder.AsListed : AddressOrder.Random,
-            CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE"),
-            CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE"),
             OnRetry = defaultTimeoutSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
             Timeout = TimeoutOf(parsed, defaultTimeoutSeconds ?? DefaultTimeoutSeconds),
         };
         TimeSpan timePerAttempt = options.Timeout / AttemptsPerTimeout;
         options.AttemptTimeout = timePerAttempt > MinAttemptTimeout ? timePerAttempt : MinAttemptTimeout;
         options.AddAddresses(addresses);
+        SetTlsFiles(parsed, options, options.Addresses.Select(static address => address.IdnHost));
+        return options;
+    }
+
+    /// <summary>Returns the timeouts and the files for TLS of a connection to a Redis port.</summary>
+    public DiststoreClientOptions RedisOptionsOf(ParseResult parsed, string host)
+    {
+        DiststoreClientOptions options = ClientOptionsOf(parsed);
+        SetTlsFiles(parsed, options, [host]);
         return options;
     }
 
@@ -180,14 +189,38 @@ internal sealed class SharedOptions(Terminal terminal)
             return ([.. urls.SelectMany(SplitAtCommas).Select(WithScheme)], false);
         }
 
+        return ReadSettings(FolderOf(parsed)) is { } settings ? (settings.Urls, true) : ([DefaultUrl], false);
+    }
+
+    private static ServerSettings? ReadSettings(SettingsFolder folder)
+    {
         try
         {
-            return FolderOf(parsed).ReadSettings() is { } settings ? (settings.Urls, true) : ([DefaultUrl], false);
+            return folder.ReadSettings();
         }
         catch (UnauthorizedAccessException)
         {
             // The operator has closed the settings to this user, who can still use a node on this machine.
-            return ([DefaultUrl], false);
+            return null;
+        }
+    }
+
+    // The files of this machine are only for the hosts of its settings. Other hosts may have a public CA.
+    private void SetTlsFiles(ParseResult parsed, DiststoreClientOptions options, IEnumerable<string> hosts)
+    {
+        options.CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE");
+        options.CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE");
+        SettingsFolder folder = FolderOf(parsed);
+        if (!File.Exists(folder.CaPath) || ReadSettings(folder) is not { } settings)
+        {
+            return;
+        }
+
+        string[] known = [settings.Address, ServerSettings.Loopback, "localhost", .. settings.OtherHosts];
+        if (hosts.All(host => known.Contains(host, StringComparer.OrdinalIgnoreCase)))
+        {
+            options.CaFile ??= folder.CaPath;
+            options.CertificateFile ??= SettingsFolder.IfExists(folder.ClientCertificatePath);
         }
     }
 

@@ -12,7 +12,7 @@ namespace Diststore.Cli.Setup;
 [JsonConverter(typeof(JsonStringEnumConverter<MachineRole>))]
 internal enum MachineRole
 {
-    /// <summary>A node that can become a master. Only such a machine has the admin token.</summary>
+    /// <summary>A node that can become a master. Only such a machine has the admin token and the CA's key.</summary>
     [JsonStringEnumMemberName("node")]
     Node,
 
@@ -50,7 +50,8 @@ internal sealed record JoinFile(
     public const int DefaultRedisLocalCachePort = 6380;
 
     private const int FirstMulticastByte = 224;
-    private const int CurrentVersion = 1;
+    private const int CurrentVersion = 2;
+    private const int VersionWithoutTls = 1;
     private const int SecretLength = 43; // 256 bits
     private const string SecretCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
@@ -58,13 +59,21 @@ internal sealed record JoinFile(
     [JsonPropertyOrder(-1)]
     public int Version { get; init; }
 
+    /// <summary>The cluster's CA, or null. It has its key only if the role is that of a node.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] // keeps the checksums of version 1 valid
+    public CertificateAuthority? Authority { get; init; }
+
+    /// <summary>True if clients on other machines need TLS.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool RequiresTls { get; init; }
+
     /// <summary>
     /// The SHA-256 of the file without this member. Otherwise a changed character in a secret would go unnoticed.
     /// </summary>
     public string? Checksum { get; init; }
 
     /// <summary>Returns the file of a new cluster, with new secrets.</summary>
-    public static JoinFile ForNewCluster(string[] addresses)
+    public static JoinFile ForNewCluster(string[] addresses, bool usesTls = true)
     {
         string adminToken = NewSecret();
         string tokens = TokenList.Empty.Add(name: "admin", role: "admin", adminToken, prefix: null).Text;
@@ -76,7 +85,11 @@ internal sealed record JoinFile(
             adminToken,
             DefaultRedisPort,
             DefaultRedisLocalCachePort
-        );
+        )
+        {
+            Authority = usesTls ? CertificateAuthority.Create() : null,
+            RequiresTls = usesTls,
+        };
     }
 
     /// <summary>Returns a random key or token that needs no escaping in a URL or a shell.</summary>
@@ -131,16 +144,16 @@ internal sealed record JoinFile(
         try
         {
             int version = CliJson.Parse<JoinFileVersion>(text).Version;
-            if (version != CurrentVersion)
+            if (version is not (VersionWithoutTls or CurrentVersion))
             {
                 throw new UsageException(
-                    $"the join file has the version {version}, but this release reads only {CurrentVersion}. "
+                    $"the join file has the version {version}, but this release reads only up to {CurrentVersion}. "
                         + "Install the release that the cluster runs"
                 );
             }
 
             JoinFile file = CliJson.Parse<JoinFile>(text);
-            if (file.Checksum == file.WithChecksum().Checksum && IsValidList(file.Join))
+            if (file.Checksum == file.WithChecksum(version).Checksum && IsValidList(file.Join))
             {
                 return file;
             }
@@ -155,14 +168,14 @@ internal sealed record JoinFile(
     }
 
     /// <summary>Returns the file as one line of JSON.</summary>
-    public string ToLine() => CliJson.Line(WithChecksum());
+    public string ToLine() => CliJson.Line(WithChecksum(CurrentVersion));
 
     /// <summary>Leaves out the secrets, which a record would print.</summary>
     public override string ToString() => nameof(JoinFile);
 
-    private JoinFile WithChecksum()
+    private JoinFile WithChecksum(int version)
     {
-        JoinFile bare = this with { Version = CurrentVersion, Checksum = null };
+        JoinFile bare = this with { Version = version, Checksum = null };
         byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(CliJson.Line(bare)));
         return bare with { Checksum = Convert.ToHexStringLower(hash) };
     }

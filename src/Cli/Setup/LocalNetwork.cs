@@ -44,16 +44,18 @@ internal static class LocalNetwork
     /// <param name="includesLoopback">True to check the ports for clients on 127.0.0.1 too.</param>
     public static void RequireFreePorts(ServerSettings settings, bool includesLoopback)
     {
-        (int Port, string Option)[] clientPorts =
+        bool hasTls = settings.HasCertificate;
+        (int Port, string Option, bool HasTls)[] clientPorts =
         [
-            (settings.HttpPort, "--http-port"),
-            (settings.PortOf("Redis:Port"), "--redis-port"),
-            (settings.PortOf("Redis:LocalCachePort"), "--redis-local-cache-port"),
+            (settings.HttpPort, "--http-port", false),
+            (hasTls ? settings.HttpsPort : 0, "--https-port", hasTls),
+            (settings.PortOf("Redis:Port"), "--redis-port", hasTls),
+            (settings.PortOf("Redis:LocalCachePort"), "--redis-local-cache-port", hasTls),
         ];
         string[] addresses = includesLoopback ? [settings.Address, ServerSettings.Loopback] : [settings.Address];
-        foreach ((int port, string option) in clientPorts)
+        foreach ((int port, string option, bool withTls) in clientPorts)
         {
-            foreach (string address in addresses)
+            foreach (string address in addresses.Where(own => settings.AcceptsClientsAt(own, withTls)))
             {
                 string advice = $"Stop the program that uses it, or choose another port with {option}";
                 RequireFree(address, port, SocketType.Stream, advice);

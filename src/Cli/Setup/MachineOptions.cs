@@ -28,6 +28,19 @@ internal sealed class MachineOptions
         HelpName = "PORT",
     };
 
+    private readonly Option<ushort?> _httpsPort = new("--https-port")
+    {
+        Description = "The port for HTTPS. Give all nodes the same one. Default: 8444, for a gateway 8443.",
+        HelpName = "PORT",
+    };
+
+    private readonly Option<bool> _noTls = new("--no-tls")
+    {
+        Description =
+            "Let clients on other machines send tokens and data in clear text. "
+            + "With init, this holds for the whole cluster; with join, for a gateway.",
+    };
+
     private readonly Option<ushort?> _redisPort = new("--redis-port")
     {
         Description = "The port for Redis clients, or 0 for none. Default: that of the join file, or 6379.",
@@ -40,13 +53,16 @@ internal sealed class MachineOptions
         HelpName = "PORT",
     };
 
-    public Symbol[] All => [_address, _name, _httpPort, _redisPort, _redisLocalCachePort];
+    public Symbol[] All => [_address, _name, _httpPort, _httpsPort, _redisPort, _redisLocalCachePort, _noTls];
 
     /// <summary>True if an option is given that a join file cannot carry.</summary>
     public bool NamesMachine(ParseResult parsed) =>
         parsed.GetValue(_address) is not null
         || parsed.GetValue(_name) is not null
-        || parsed.GetValue(_httpPort) is not null;
+        || parsed.GetValue(_httpPort) is not null
+        || parsed.GetValue(_httpsPort) is not null;
+
+    public bool UsesTls(ParseResult parsed) => !parsed.GetValue(_noTls);
 
     /// <summary>Returns the file with the Redis ports of the command line.</summary>
     public JoinFile WithRedisPorts(ParseResult parsed, JoinFile file) =>
@@ -66,6 +82,31 @@ internal sealed class MachineOptions
         file = WithRedisPorts(parsed, file);
         bool isGateway = file.Role == MachineRole.Gateway;
         string address = isGateway ? GivenAddress(parsed) ?? ServerSettings.Loopback : NodeAddress(parsed, file.Join);
+        bool requiresTls = file.RequiresTls && UsesTls(parsed);
+        if (requiresTls != file.RequiresTls && !isGateway)
+        {
+            // The commands call the other nodes in the way that this machine's settings describe.
+            throw new UsageException(
+                "the nodes of this cluster use TLS, so --no-tls is only for its gateways. Nothing was changed"
+            );
+        }
+
+        var https = new JsonObject
+        {
+            ["Port"] = parsed.GetValue(_httpsPort) ?? ServerSettings.DefaultHttpsPort(isGateway),
+        };
+        bool needsCertificate = file.Role switch
+        {
+            MachineRole.Node => requiresTls || file.Authority is not null,
+            MachineRole.Gateway => requiresTls && !ServerSettings.IsLoopback(address),
+            _ => false,
+        };
+        if (needsCertificate || folder.HasOperatorsCertificate)
+        {
+            https["CertificateFile"] = folder.CertificatePath;
+            https["KeyFile"] = folder.CertificatePath;
+        }
+
         var sections = new JsonObject
         {
             ["Node"] = new JsonObject
@@ -80,8 +121,14 @@ internal sealed class MachineOptions
             {
                 ["Port"] = parsed.GetValue(_httpPort) ?? ServerSettings.DefaultHttpPort(isGateway),
             },
+            ["Https"] = https,
             ["Redis"] = new JsonObject { ["Port"] = file.RedisPort, ["LocalCachePort"] = file.RedisLocalCachePort },
-            ["Security"] = new JsonObject { ["ClusterKeyFile"] = folder.KeyPath, ["TokensFile"] = folder.TokensPath },
+            ["Security"] = new JsonObject
+            {
+                ["ClusterKeyFile"] = folder.KeyPath,
+                ["TokensFile"] = folder.TokensPath,
+                ["PlainClients"] = requiresTls ? "Loopback" : "Anywhere",
+            },
         };
         if (!isGateway)
         {
@@ -101,6 +148,7 @@ internal sealed class MachineOptions
             (_address, "Node:Address"),
             (_name, "Node:Name"),
             (_httpPort, "Http:Port"),
+            (_httpsPort, "Https:Port"),
             (_redisPort, "Redis:Port"),
             (_redisLocalCachePort, "Redis:LocalCachePort"),
         ];
@@ -108,13 +156,21 @@ internal sealed class MachineOptions
         {
             if (parsed.GetResult(option)?.Tokens is [var given] && given.Value != settings.Text[setting])
             {
-                throw new UsageException(
-                    $"this machine is set up already, so {option.Name} changes nothing. "
-                        + $"Edit {setting} in {settings.Path}, and restart {settings.Program}"
-                );
+                throw ChangesNothing(option, setting, settings);
             }
         }
+
+        if (!UsesTls(parsed) && settings.RequiresTls)
+        {
+            throw ChangesNothing(_noTls, "Security:PlainClients", settings);
+        }
     }
+
+    private static UsageException ChangesNothing(Option option, string setting, ServerSettings settings) =>
+        new(
+            $"this machine is set up already, so {option.Name} changes nothing. "
+                + $"Edit {setting} in {settings.Path}, and restart {settings.Program}"
+        );
 
     private string? GivenAddress(ParseResult parsed)
     {

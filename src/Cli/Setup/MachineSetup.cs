@@ -1,7 +1,6 @@
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 using Diststore.Cli.Transfer;
-using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Setup;
 
@@ -37,8 +36,25 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
 
         LocalNetwork.RequireFreePorts(settings, includesLoopback: !ServerSettings.IsLoopback(settings.Address));
-        await folder.WriteSecretAsync(folder.KeyPath, file.ClusterKey);
+        string name = settings.Name;
+        string? certificate = file.Authority?.Issue(name, settings.Address, current: null);
+        if (settings.HasCertificate && certificate is null && !folder.HasOperatorsCertificate)
+        {
+            string alternative = settings.IsGateway ? ", or allow clear text with --no-tls" : "";
+            throw new UsageException(
+                $"clients at {settings.Address} need TLS, but this join file cannot issue a certificate. "
+                    + $"Nothing was changed. Put a certificate and its key into {folder.CertificatePath}{alternative}"
+            );
+        }
+
+        await folder.ReplaceAsync(folder.KeyPath, file.ClusterKey);
         await WriteTokensAsync(file);
+        await WriteAuthorityAsync(file.Authority);
+        if (!folder.HasOperatorsCertificate)
+        {
+            await folder.ReplaceAsync(folder.CertificatePath, certificate);
+        }
+
         await using AtomicFile pending = await SettingsFolder.WriteSettingsAsync(settings);
         ListedNodes nodes = await ListedNodes.ProbeAsync(terminal, settings, pending.Content.Name, cancellationToken);
         if (nodes.OfAnotherCluster is [_, ..] others)
@@ -51,10 +67,9 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
 
         // Cloned machines share a host name. Of two nodes with one name, either may be the one that has to exit.
-        string name = settings.Text["Node:Name"]!;
         ServerHealth[] replies = settings.IsGateway
             ? []
-            : await ServerHealth.AskAsync(settings, nodes.Answering, cancellationToken);
+            : await ServerHealth.AskAsync(folder, settings, nodes.Answering, cancellationToken);
         if (replies.Any(reply => reply.Name == name))
         {
             throw new UsageException(
@@ -64,6 +79,21 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
 
         pending.Complete(overwrite: false);
+    }
+
+    /// <summary>Issues the node's certificate again if its address or its CA has changed.</summary>
+    public async Task RenewCertificateAsync(ServerSettings settings)
+    {
+        if (settings.Text["Https:CertificateFile"] != folder.CertificatePath || folder.HasOperatorsCertificate)
+        {
+            return;
+        }
+
+        string? current = SettingsFolder.ReadOrNull(folder.CertificatePath);
+        if (folder.ReadAuthority()?.Issue(settings.Name, settings.Address, current) is { } renewed)
+        {
+            await folder.ReplaceAsync(folder.CertificatePath, renewed);
+        }
     }
 
     /// <summary>Throws unless a join file has the role and the key of this machine.</summary>
@@ -97,7 +127,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
     /// <summary>Returns the changes that <see cref="UpdateAsync"/> would make, as lines for the operator.</summary>
     public List<string> DescribeUpdate(ServerSettings settings, JoinFile file)
     {
-        ListedToken[] before = new TokenList(ReadOrEmpty(folder.TokensPath)).Tokens;
+        ListedToken[] before = new TokenList(SettingsFolder.ReadOrNull(folder.TokensPath) ?? "").Tokens;
         ListedToken[] after = new TokenList(file.Tokens).Tokens;
         List<string> changes =
         [
@@ -106,15 +136,20 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             .. file.Join.Except(settings.Join).Select(static address => $"added the address {address}"),
             .. settings.Join.Except(file.Join).Select(static address => $"removed the address {address}"),
         ];
-        if (file.AdminToken is not null && file.AdminToken != ReadOrEmpty(folder.AdminTokenPath).Trim())
+        if (file.AdminToken is not null && file.AdminToken != SettingsFolder.ReadOrNull(folder.AdminTokenPath))
         {
             changes.Add("replaced the admin token");
+        }
+
+        if (file.Authority is not null && file.Authority != folder.ReadAuthority())
+        {
+            changes.Add("replaced the CA");
         }
 
         return changes;
     }
 
-    /// <summary>Replaces the tokens, the admin token and the addresses with those of a join file.</summary>
+    /// <summary>Replaces the tokens, the admin token, the CA and the addresses with those of a join file.</summary>
     public async Task UpdateAsync(ServerSettings settings, JoinFile file, CancellationToken cancellationToken)
     {
         if (!settings.Join.SequenceEqual(file.Join))
@@ -123,6 +158,11 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
 
         await WriteTokensAsync(file);
+        if (file.Authority is not null)
+        {
+            await WriteAuthorityAsync(file.Authority);
+            await RenewCertificateAsync(settings);
+        }
     }
 
     /// <summary>Validates changed settings, and puts them in place. Stops the service if its address changes.</summary>
@@ -153,8 +193,6 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         pending.Complete(overwrite: true);
     }
 
-    private static string ReadOrEmpty(string file) => File.Exists(file) ? SettingsFolder.ReadText(file) : "";
-
     // A node that lists only itself begins a second cluster with the same key, as soon as it starts with an empty disk.
     private async Task RequireOnlyVoterAsync(ServerSettings settings, CancellationToken cancellationToken)
     {
@@ -171,14 +209,13 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
 
     private async Task WriteTokensAsync(JoinFile file)
     {
-        await folder.WriteSecretAsync(folder.TokensPath, file.Tokens);
-        if (file.AdminToken is null)
-        {
-            DurableFiles.Delete(folder.AdminTokenPath);
-        }
-        else
-        {
-            await folder.WriteSecretAsync(folder.AdminTokenPath, file.AdminToken);
-        }
+        await folder.ReplaceAsync(folder.TokensPath, file.Tokens);
+        await folder.ReplaceAsync(folder.AdminTokenPath, file.AdminToken);
+    }
+
+    private async Task WriteAuthorityAsync(CertificateAuthority? authority)
+    {
+        await folder.ReplaceAsync(folder.CaPath, authority?.Certificates);
+        await folder.ReplaceAsync(folder.CaKeyPath, authority?.Key);
     }
 }

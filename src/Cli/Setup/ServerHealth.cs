@@ -1,3 +1,5 @@
+using Diststore.Client;
+
 namespace Diststore.Cli.Setup;
 
 /// <summary>A server's response to <c>/health/ready</c>, which needs no access token.</summary>
@@ -12,14 +14,25 @@ internal sealed record ServerHealth(bool Answers, bool IsReady, string Reason, s
 
     /// <summary>Asks the servers at several hosts at once.</summary>
     public static Task<ServerHealth[]> AskAsync(
+        SettingsFolder folder,
         ServerSettings settings,
         string[] hosts,
         CancellationToken cancellationToken
-    ) => Task.WhenAll(hosts.Select(host => AskAsync(settings.UrlAt(host), cancellationToken)));
+    ) => Task.WhenAll(hosts.Select(host => AskAsync(folder, settings.UrlAt(host), cancellationToken)));
 
-    public static async Task<ServerHealth> AskAsync(string url, CancellationToken cancellationToken)
+    public static async Task<ServerHealth> AskAsync(
+        SettingsFolder folder,
+        string url,
+        CancellationToken cancellationToken
+    )
     {
         using var handler = new SocketsHttpHandler { UseProxy = false };
+        var files = new DiststoreClientOptions
+        {
+            CaFile = SettingsFolder.IfExists(folder.CaPath),
+            CertificateFile = SettingsFolder.IfExists(folder.ClientCertificatePath),
+        };
+        TlsFiles.Apply(files, handler.SslOptions);
         using var http = new HttpClient(handler)
         {
             Timeout = RequestTimeout,
@@ -37,7 +50,7 @@ internal sealed record ServerHealth(bool Answers, bool IsReady, string Reason, s
                 && !cancellationToken.IsCancellationRequested
             )
         {
-            return new ServerHealth(Answers: false, IsReady: false, exception.Message);
+            return new ServerHealth(Answers: false, IsReady: false, Failure.TextOf(exception));
         }
     }
 }

@@ -26,12 +26,14 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
                 return MachineRole.Gateway;
             }
 
-            return IsOff("Masters:Eligible") ? MachineRole.CacheOnly : MachineRole.Node;
+            return Has("Masters:Eligible", "false") ? MachineRole.CacheOnly : MachineRole.Node;
         }
     }
 
     /// <summary>The name of the server's program, and of its service.</summary>
     public string Program => IsGateway ? "diststore-gateway" : "diststored";
+
+    public string Name => Text["Node:Name"] ?? Dns.GetHostName();
 
     public string Address => Text["Node:Address"] ?? Loopback;
 
@@ -47,17 +49,42 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
 
     public int HttpPort => PortOf("Http:Port", DefaultHttpPort(IsGateway));
 
-    /// <summary>The URL of this machine's server.</summary>
-    public string Url => UrlAt(Address is "0.0.0.0" or "::" ? Loopback : Address);
+    public int HttpsPort => PortOf("Https:Port", DefaultHttpsPort(IsGateway));
+
+    public bool HasCertificate => Text["Https:CertificateFile"] is not null;
+
+    /// <summary>True if clients on other machines need TLS.</summary>
+    public bool RequiresTls => Text["Security:PlainClients"] is not null && !Has("Security:PlainClients", "Anywhere");
+
+    /// <summary>The address at which the clients on this machine reach the server.</summary>
+    public string ClientAddress
+    {
+        get
+        {
+            bool isWildcard = Address is "0.0.0.0" or "::";
+            return isWildcard || !AcceptsClientsAt(Address, withTls: HasCertificate) ? Loopback : Address;
+        }
+    }
+
+    /// <summary>
+    /// The URL of this machine's server. With a certificate it has TLS, also on loopback. Otherwise any user could
+    /// listen on the port while the server is down, and would get the admin token.
+    /// </summary>
+    public string Url => UrlOf(ClientAddress, usesTls: HasCertificate);
 
     /// <summary>The URL of this machine's server and then, for a node, those of the listed nodes.</summary>
     public string[] Urls => IsGateway ? [Url] : [Url, .. OtherHosts.Select(UrlAt)];
 
     public static int DefaultHttpPort(bool isGateway) => isGateway ? 8080 : 8181;
 
+    public static int DefaultHttpsPort(bool isGateway) => isGateway ? 8443 : 8444;
+
     public static bool IsLoopback(string address) => IPAddress.IsLoopback(IPAddress.Parse(address));
 
-    public bool IsOff(string name) => string.Equals(Text[name], "false", StringComparison.OrdinalIgnoreCase);
+    public bool Has(string name, string value) => string.Equals(Text[name], value, StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Returns whether a port with or without TLS may listen on an address of this machine.</summary>
+    public bool AcceptsClientsAt(string address, bool withTls) => withTls || !RequiresTls || IsLoopback(address);
 
     public int PortOf(string name, int defaultPort = 0) =>
         int.TryParse(Text[name], CultureInfo.InvariantCulture, out int port) ? port : defaultPort;
@@ -79,12 +106,12 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
         }
     }
 
-    /// <summary>Returns the URL of a server that has the same ports as this one.</summary>
-    public string UrlAt(string host)
+    /// <summary>Returns the URL of a listed node, which has the same ports as this one.</summary>
+    public string UrlAt(string host) => UrlOf(host, usesTls: HasCertificate || RequiresTls);
+
+    private string UrlOf(string host, bool usesTls)
     {
-        UriBuilder url = IsOff("Http:Enabled")
-            ? new UriBuilder("https", host, PortOf("Https:Port", IsGateway ? 8443 : 8444))
-            : new UriBuilder("http", host, HttpPort);
+        UriBuilder url = usesTls ? new UriBuilder("https", host, HttpsPort) : new UriBuilder("http", host, HttpPort);
         return url.ToString().TrimEnd('/');
     }
 }

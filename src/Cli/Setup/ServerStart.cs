@@ -30,7 +30,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         {
             await _service.EnableAndStartAsync(cancellationToken);
         }
-        else if (!(await ServerHealth.AskAsync(settings.Url, cancellationToken)).Answers)
+        else if (!(await ServerHealth.AskAsync(folder, settings.Url, cancellationToken)).Answers)
         {
             string program = SettingsFolder.Quote(new ExternalProgram(terminal, settings.Program).Find());
             return "The settings are in place. Start the server with the command below. "
@@ -88,7 +88,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
     private string DescribeReady()
     {
         int redisPort = settings.PortOf("Redis:Port");
-        string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.Address}:{redisPort}";
+        string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.ClientAddress}:{redisPort}";
         string role = settings.Role switch
         {
             MachineRole.Gateway => "a gateway",
@@ -134,7 +134,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
 
     private async Task<bool> IsAnyReadyAsync(string[] hosts, CancellationToken cancellationToken)
     {
-        ServerHealth[] replies = await ServerHealth.AskAsync(settings, hosts, cancellationToken);
+        ServerHealth[] replies = await ServerHealth.AskAsync(folder, settings, hosts, cancellationToken);
         return replies.Any(static health => health.IsReady);
     }
 
@@ -143,7 +143,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         long began = Stopwatch.GetTimestamp();
         while (true)
         {
-            ServerHealth health = await ServerHealth.AskAsync(settings.Url, cancellationToken);
+            ServerHealth health = await ServerHealth.AskAsync(folder, settings.Url, cancellationToken);
             if (health.Answers)
             {
                 _answeredAt = Stopwatch.GetTimestamp();

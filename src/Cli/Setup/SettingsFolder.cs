@@ -14,6 +14,7 @@ internal sealed class SettingsFolder(string? path)
 
     private const int MaxFileBytes = 1024 * 1024;
     private const UnixFileMode ForOwner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+    private const UnixFileMode ForAll = ForOwner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
     private readonly string _path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path ?? PackagedPath));
 
@@ -27,6 +28,21 @@ internal sealed class SettingsFolder(string? path)
     public string TokensPath => Path.Combine(SecretsPath, "tokens");
 
     public string AdminTokenPath => Path.Combine(SecretsPath, "admin-token");
+
+    /// <summary>The CAs that the commands trust. All users can read this file.</summary>
+    public string CaPath => Path.Combine(_path, "ca.pem");
+
+    public string CaKeyPath => Path.Combine(SecretsPath, "ca-key.pem");
+
+    /// <summary>The server's certificate and its key. They share a file, so that one rename replaces both.</summary>
+    public string CertificatePath => Path.Combine(SecretsPath, "server.pem");
+
+    /// <summary>The certificate and the key of the commands, for servers with <c>Https:ClientCaFile</c>.</summary>
+    public string ClientCertificatePath => Path.Combine(SecretsPath, "client.pem");
+
+    /// <summary>True if the operator has put a certificate at <see cref="CertificatePath"/>.</summary>
+    public bool HasOperatorsCertificate =>
+        ReadOrNull(CertificatePath) is { } pem && !CertificateAuthority.IsIssued(pem);
 
     /// <summary>The words that make a printed command use this folder.</summary>
     public string Option => IsPackaged ? "" : $" --directory {Quote(_path)}";
@@ -54,6 +70,15 @@ internal sealed class SettingsFolder(string? path)
 
         return File.ReadAllText(file);
     }
+
+    /// <summary>Returns the trimmed text of a small file, or null if it does not exist.</summary>
+    public static string? ReadOrNull(string file) => File.Exists(file) ? ReadText(file).Trim() : null;
+
+    /// <summary>Returns the path of a file if this user can see it, or else null.</summary>
+    public static string? IfExists(string file) => File.Exists(file) ? file : null;
+
+    public CertificateAuthority? ReadAuthority() =>
+        ReadOrNull(CaPath) is { } certificates ? new CertificateAuthority(certificates, ReadOrNull(CaKeyPath)) : null;
 
     public string SettingsPath(bool isGateway) => Path.Combine(_path, isGateway ? "gateway.json" : "diststore.json");
 
@@ -133,18 +158,31 @@ internal sealed class SettingsFolder(string? path)
             );
         }
 
-        string[] files = [KeyPath, TokensPath, AdminTokenPath, SettingsPath(false), SettingsPath(true)];
+        string[] files =
+        [
+            KeyPath,
+            TokensPath,
+            AdminTokenPath,
+            CaPath,
+            CaKeyPath,
+            CertificatePath,
+            SettingsPath(false),
+            SettingsPath(true),
+        ];
         Array.ForEach(files, AtomicFile.DeleteIncomplete);
         return locked;
     }
 
-    /// <summary>Replaces a file of secrets. The service may read it, unless it is the admin token.</summary>
-    public async Task WriteSecretAsync(string file, string text)
+    /// <summary>Replaces a file of secrets or of certificates. Deletes it if the text is null.</summary>
+    public async Task ReplaceAsync(string file, string? text)
     {
-        // The package's folder passes the group of the service on to new files.
-        bool isForService = IsPackaged && file != AdminTokenPath;
-        UnixFileMode mode = isForService ? ForOwner | UnixFileMode.GroupRead : ForOwner;
-        await using AtomicFile written = await WriteAsync(file, $"{text.TrimEnd('\n')}\n", mode);
+        if (text is null)
+        {
+            DurableFiles.Delete(file);
+            return;
+        }
+
+        await using AtomicFile written = await WriteAsync(file, $"{text.TrimEnd('\n')}\n", ModeOf(file));
         written.Complete(overwrite: true);
     }
 
@@ -152,7 +190,7 @@ internal sealed class SettingsFolder(string? path)
     public static Task<AtomicFile> WriteSettingsAsync(ServerSettings settings)
     {
         // A file that was written by hand can have secrets, so it keeps its mode.
-        UnixFileMode mode = ForOwner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
+        UnixFileMode mode = ForAll;
         if (!OperatingSystem.IsWindows() && File.Exists(settings.Path))
         {
             mode = File.GetUnixFileMode(settings.Path);
@@ -171,6 +209,18 @@ internal sealed class SettingsFolder(string? path)
 
         await written.Content.WriteAsync(Encoding.UTF8.GetBytes(text));
         return written;
+    }
+
+    private UnixFileMode ModeOf(string file)
+    {
+        if (file == CaPath)
+        {
+            return ForAll;
+        }
+
+        // The package's folder passes the group of the service on to new files.
+        bool isForService = IsPackaged && file != AdminTokenPath && file != CaKeyPath;
+        return isForService ? ForOwner | UnixFileMode.GroupRead : ForOwner;
     }
 
     private void RequireAccess()

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Security.Authentication;
 using System.Text.Json;
 
 namespace Diststore.Client;
@@ -48,6 +49,9 @@ internal sealed record Failure(FailureKind Kind, string Text)
 
     /// <summary>Indicates whether the attempt timed out. Such a failure does not tell what is wrong.</summary>
     public bool IsTimeout { get; init; }
+
+    /// <summary>Indicates whether one side refused the TLS handshake, for example because of a certificate.</summary>
+    public bool IsTlsRefusal => Cause?.InnerException is AuthenticationException;
 
     public TimeSpan? RetryAfter { get; init; }
 
@@ -163,7 +167,8 @@ internal sealed record Failure(FailureKind Kind, string Text)
                 or HttpRequestError.SecureConnectionError
                 or HttpRequestError.ProxyTunnelError;
 
-    private static string TextOf(Exception error)
+    /// <summary>Returns the reason why a request could not be sent.</summary>
+    public static string TextOf(Exception error)
     {
         // For a failed TLS handshake, the outer exception's message gives no reason. The inner exception has the
         // reason.

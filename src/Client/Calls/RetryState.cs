@@ -7,7 +7,7 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIn
     private FailureAtAddress? _lastFailure;
 
     // The latest failure that gives a reason why the call fails. A timeout gives no reason, and is never stored here. A
-    // failure to send the request does not replace a stored error response of a server.
+    // failure to send the request does not replace a stored error response of a server, or a refused TLS handshake.
     private FailureAtAddress? _mostInformativeFailure;
 
     /// <summary>The number of attempts that have begun.</summary>
@@ -65,9 +65,15 @@ internal sealed class RetryState(Call call, TimeSpan timeout, int firstAddressIn
         return last;
     }
 
-    // An error response from one server explains more than a failure to reach another server.
+    // An error response from one server, or a refused TLS handshake, explains more than a failure to reach another
+    // server.
     private bool HasMoreInformativeFailureThan(Failure failure) =>
-        failure.Kind == FailureKind.NotSent && _mostInformativeFailure?.Failure.Status is not null;
+        _mostInformativeFailure?.Failure switch
+        {
+            { Status: not null } => failure.Kind == FailureKind.NotSent,
+            { IsTlsRefusal: true } => failure.Kind == FailureKind.NotSent || failure.IsTimeout,
+            _ => false,
+        };
 }
 
 /// <summary>The failure of an attempt, and the address that the attempt used.</summary>

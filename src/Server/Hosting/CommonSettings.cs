@@ -98,17 +98,20 @@ public abstract record CommonSettings
         }
     }
 
-    /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
+    /// <summary>The URL of the HTTP API, with TLS if there is a certificate.</summary>
     public string Url =>
-        Http.Enabled
-            ? $"http://{new IPEndPoint(Address, Http.Port)}"
+        Certificate is null
+            ? $"http://{new IPEndPoint(ClientAddress, Http.Port)}"
             : $"https://{new IPEndPoint(Address, Https.Port)}";
+
+    /// <summary>The addresses of <c>Http:Port</c>; none if all clients need TLS.</summary>
+    public IReadOnlyList<IPAddress> PlainHttpAddresses => [.. WithLoopback(Address).Where(AllowsPlainClients)];
 
     /// <summary>
     /// The address of the Redis ports. If no access tokens are set, the ports listen only on a loopback address,
     /// because attackers scan the internet for open Redis ports.
     /// </summary>
-    public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
+    public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? ClientAddress : IPAddress.Loopback;
 
     /// <summary>
     /// The address of <c>Redis:Port</c> for clients of Sentinel; <see langword="null"/> if no address is valid for the
@@ -169,11 +172,18 @@ public abstract record CommonSettings
         }
     }
 
+    // Node:Address, unless clients would need TLS there and this process has no certificate.
+    private IPAddress ClientAddress =>
+        Certificate is not null || AllowsPlainClients(Address) ? Address : IPAddress.Loopback;
+
+    private bool ListensOnLoopback =>
+        Node.ListenOnLoopback || (Security.PlainClients == PlainClients.Loopback && !IPAddress.IsLoopback(Address));
+
     /// <summary>Returns the addresses of a port for clients: the given one, and 127.0.0.1 if that is set.</summary>
     public IReadOnlyList<IPAddress> WithLoopback(IPAddress address)
     {
         bool includesLoopback = IsWildcard(address) || address.Equals(IPAddress.Loopback);
-        return Node.ListenOnLoopback && !includesLoopback ? [address, IPAddress.Loopback] : [address];
+        return ListensOnLoopback && !includesLoopback ? [address, IPAddress.Loopback] : [address];
     }
 
     /// <summary>Copies the settings that the HTTP API needs into <paramref name="http"/>.</summary>
@@ -181,7 +191,7 @@ public abstract record CommonSettings
     {
         http.Name = Node.Name;
         http.AllowedHosts = ServerOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
-        if (Node.ListenOnLoopback)
+        if (ListensOnLoopback)
         {
             http.AllowedHosts = [.. http.AllowedHosts, ServerOptions.Localhost];
         }
@@ -202,11 +212,7 @@ public abstract record CommonSettings
     /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>
     public void Listen(WebApplicationBuilder builder)
     {
-        if (Http.Enabled)
-        {
-            builder.ListenOn(WithLoopback(Address), Http.Port);
-        }
-
+        builder.ListenOn(PlainHttpAddresses, Http.Port);
         if (Certificate is not null)
         {
             builder.ListenOn(WithLoopback(Address), Https.Port, Certificate);
@@ -224,7 +230,7 @@ public abstract record CommonSettings
                     new IPEndPoint(address, port),
                     UsesLocalCache: port == Redis.LocalCachePort,
                     Certificate,
-                    RequiresTls: !Http.Enabled,
+                    RequiresTls: !AllowsPlainClients(address),
                     RedisUrl
                 );
                 builder.ListenForRedis(redisPort, store, Redis.AllowFlush);
@@ -269,7 +275,7 @@ public abstract record CommonSettings
             Limits.MaxConnections,
             TimeProvider.System
         );
-        if (RedisPorts.Any() && !RedisAddress.Equals(Address))
+        if (RedisPorts.Any() && !RedisAddress.Equals(ClientAddress))
         {
             Warnings.Add(
                 $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, "
@@ -297,15 +303,25 @@ public abstract record CommonSettings
                 + "or Diststore:Security:AllowInsecure=true";
         }
 
+        if (Security.PlainClients == PlainClients.Loopback && address is not null && IsWildcard(address))
+        {
+            yield return $"Security:PlainClients cannot be Loopback, because Node:Address={address} listens on all "
+                + "addresses at once. Set one address of this machine";
+        }
+
         if (Http.AllowedHosts is { } hosts && !ServerOptions.AreValidHosts(hosts.ToString()))
         {
             yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
         }
 
-        bool needsCertificate = !Http.Enabled || Https.KeyFile is not null || Https.ClientCaFile is not null;
+        bool needsCertificate =
+            Security.PlainClients == PlainClients.Nowhere
+            || Https.KeyFile is not null
+            || Https.ClientCaFile is not null;
         if (needsCertificate && Https.CertificateFile is null)
         {
-            yield return "Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it";
+            yield return "Https:CertificateFile is missing. "
+                + "Security:PlainClients=Nowhere and the other files of Https need it";
         }
 
         if (Https.CertificateFile is not null && Https.KeyFile is null)
@@ -338,6 +354,14 @@ public abstract record CommonSettings
             yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
         }
     }
+
+    private bool AllowsPlainClients(IPAddress listening) =>
+        Security.PlainClients switch
+        {
+            PlainClients.Anywhere => true,
+            PlainClients.Loopback => IPAddress.IsLoopback(listening),
+            _ => false,
+        };
 
     private static bool IsWildcard(IPAddress address) =>
         address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);

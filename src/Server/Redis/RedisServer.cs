@@ -116,7 +116,7 @@ public static class RedisServer
                 else if (port.RequiresTls)
                 {
                     await connection.Transport.Output.WriteAsync(
-                        RespWriter.ErrorOf("ERR this port requires TLS, because Http:Enabled is false")
+                        RespWriter.ErrorOf("ERR this port requires TLS; see Security:PlainClients")
                     );
                 }
                 else

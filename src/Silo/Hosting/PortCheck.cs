@@ -14,9 +14,9 @@ internal static class PortCheck
 {
     public static void Run(SiloSettings settings)
     {
-        if (settings.Http.Enabled)
+        foreach (IPAddress address in settings.PlainHttpAddresses)
         {
-            CheckClientPort(settings, "Http:Port", settings.Http.Port, settings.Address);
+            CheckPort(settings, "Http:Port", settings.Http.Port, SocketType.Stream, address);
         }
 
         if (settings.Certificate is not null)

@@ -1,11 +1,14 @@
 using System.CommandLine;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
 using Diststore.Server.Access;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests.Cli;
 
@@ -50,7 +53,17 @@ public sealed class SetupCommandTests : IDisposable
         Assert.DoesNotContain(FilesOf("small").Values, text => text.Contains(admin, StringComparison.Ordinal));
         Assert.DoesNotContain(FilesOf("web").Values, text => text.Contains(admin, StringComparison.Ordinal));
         Assert.DoesNotContain(FilesOf("web").Values, text => text.Contains(key, StringComparison.Ordinal));
-        Assert.Equal(MachineRole.CacheOnly, new SettingsFolder(PathOf("small")).ReadSettings()!.Role);
+        Assert.Equal(Read("a", "secrets/ca-key.pem"), Read("b", "secrets/ca-key.pem"));
+        foreach (string machine in (string[])["small", "web"])
+        {
+            Assert.DoesNotContain("PRIVATE KEY", string.Concat(FilesOf(machine).Values), StringComparison.Ordinal);
+            Assert.Equal(Read("a", "ca.pem"), Read(machine, "ca.pem"));
+            Assert.True(File.GetUnixFileMode(PathOf(machine, "ca.pem")).HasFlag(UnixFileMode.OtherRead));
+            Assert.True(SettingsOf(machine).RequiresTls);
+        }
+
+        Assert.Equal(["http://127.3.1.4:8181", $"https://{A}:8444"], SettingsOf("small").Urls.Take(2));
+        Assert.Equal(MachineRole.CacheOnly, SettingsOf("small").Role);
         Assert.All(Directory.GetFiles(PathOf("b", "secrets")), static file =>
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(file))
         );
@@ -105,6 +118,7 @@ public sealed class SetupCommandTests : IDisposable
         using var redis = new TcpListener(IPAddress.Parse(A), 6379);
         redis.Start();
         await FailAsync("a", "", "port 6379 of 127.3.1.1.*another port with --redis-port$", "init", A);
+        await FailAsync("a", "", "another port with --https-port$", "init", A, "--https-port", "6379");
         await SucceedAsync("a", "", "init", A, "--redis-port", "6390");
         Assert.Equal(6390, JoinFile.Parse(await JoinFileAsync()).RedisPort);
     }
@@ -135,6 +149,8 @@ public sealed class SetupCommandTests : IDisposable
         await FailAsync("a", other, "another cluster key", "join", "-", "--update");
         await FailAsync("a", await JoinFileAsync("--cache-only"), "output of 'diststore join-file'", "join", "-");
         await FailAsync("a", await JoinFileAsync(), "Edit Redis:Port", "join", "-", "--redis-port", "1");
+        await FailAsync("a", "", "Edit Security:PlainClients", "init", "--no-tls");
+        await FailAsync("b", await JoinFileAsync(), "only for its gateways", "join", "-", "--address", B, "--no-tls");
         await FailAsync("a", "", "lacks this machine's address", "init", B);
     }
 
@@ -146,12 +162,12 @@ public sealed class SetupCommandTests : IDisposable
         Daemon.Probes($"{A}:12111 other-key", $"{B}:12111 refused", $"{C}:12111 silent");
         CliRun run = await RunAsync("b", JoinFile.ForNewCluster([A, B, C]).ToLine(), "join", "-", "--address", B);
         Assert.Equal(ExitCode.Refused, run.Code);
-        Assert.Empty(Directory.GetFiles(PathOf("b")));
+        Assert.Empty(Directory.GetFiles(PathOf("b"), "*.json*"));
 
         Daemon.Probes($"{A}:12111 other-protocol");
         run = await RunAsync("b", file, "join", "-", "--address", B);
         Assert.Contains("Install its release", run.Error, StringComparison.Ordinal);
-        Assert.Empty(Directory.GetFiles(PathOf("b")));
+        Assert.Empty(Directory.GetFiles(PathOf("b"), "*.json*"));
 
         Daemon.Probes($"{A}:12111 answers", $"{B}:12111 refused", $"{C}:12111 other-key");
         await SucceedAsync("b", file, "join", "-", "--address", B);
@@ -277,6 +293,9 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal([B, A, C], own.Addresses.Select(static address => address.Host));
         Assert.Null(OptionsOf(variable: null, "--url", $"http://{B}:8181").Token);
         Assert.Null(OptionsOf(variable: "http://stranger").Token);
+        Assert.Equal(PathOf("a", "ca.pem"), own.CaFile);
+        Assert.Equal(own.CaFile, OptionsOf(variable: $"https://{C}:8444").CaFile);
+        Assert.Null(OptionsOf(variable: "https://stranger").CaFile);
 
         DiststoreClientOptions OptionsOf(string? variable, params string[] arguments)
         {
@@ -290,6 +309,91 @@ public sealed class SetupCommandTests : IDisposable
             return shared.ClientOptionsOf(command.Parse([.. arguments, "--directory", PathOf("a")]));
         }
     }
+
+    [SkippableFact]
+    public async Task A_user_who_takes_the_ports_of_a_stopped_node_gets_no_token_and_the_error_names_the_certificate()
+    {
+        await InitAsync();
+        using var plain = new TcpListener(IPAddress.Parse(A), 8181);
+        using var secure = new TcpListener(IPAddress.Parse(A), 8444);
+        plain.Start();
+        secure.Start();
+        string forged = CertificateAuthority.Create().Issue("a", A, current: null)!;
+        using var certificate = X509Certificate2.CreateFromPem(forged, forged);
+
+        Task<CliRun> check = RunAsync("a", "", "check", "--timeout", "2");
+        using (TcpClient client = await secure.AcceptTcpClientAsync().WaitAsync(Eventually.Timeout))
+        {
+            secure.Stop(); // all further attempts are refused, at each address
+            await using var tls = new SslStream(client.GetStream());
+            await Assert.ThrowsAnyAsync<SystemException>(async () =>
+            {
+                await tls.AuthenticateAsServerAsync(certificate);
+                await tls.ReadExactlyAsync(new byte[1]);
+            });
+        }
+
+        Assert.Matches($"^CRITICAL: .*https://{A}:8444.*certificate.*ca.pem", (await check).Output);
+        Assert.False(plain.Pending());
+    }
+
+    [SkippableFact]
+    public async Task A_certificate_follows_the_address_and_the_CA()
+    {
+        CliRun init = await SucceedAsync("a", "", "init", A, "--name", "first");
+        Assert.Matches("(?s)ssh -L 8181:.*redis-cli --tls --cacert", init.Error);
+        AssertCertified("a", A, "first", "localhost", "127.0.0.1");
+
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        await File.WriteAllTextAsync(PathOf("b", "diststore.json"), Read("b", "diststore.json").Replace(B, C));
+        await SucceedAsync("b", "", "init");
+        AssertCertified("b", C);
+
+        JoinFile rotated = JoinFile.Parse(await JoinFileAsync()) with { Authority = CertificateAuthority.Create() };
+        Assert.Equal("replaced the CA\n", (await SucceedAsync("b", rotated.ToLine(), "join", "-", "--update")).Output);
+        Assert.NotEqual(Read("a", "ca.pem"), Read("b", "ca.pem"));
+        AssertCertified("b", C);
+    }
+
+    [SkippableFact]
+    public async Task The_certificate_of_an_operator_is_never_replaced_and_a_node_of_their_CA_needs_one()
+    {
+        using TrialAuthority authority = CertificateFolder.NewAuthority();
+        IssuedCertificate issued = CertificateFolder.Issue(authority);
+        string own = $"{issued.Certificate}\n{issued.Key}";
+        await InitAsync();
+        await File.WriteAllTextAsync(PathOf("a", "secrets/server.pem"), own);
+        await SucceedAsync("a", "", "init");
+        Assert.Equal(own, Read("a", "secrets/server.pem"));
+
+        await File.WriteAllTextAsync(PathOf("a", "ca.pem"), authority.Own.Certificate);
+        await FailAsync("b", await JoinFileAsync(), "Put a certificate and its key", "join", "-", "--address", B);
+        await File.WriteAllTextAsync(PathOf("b", "secrets/server.pem"), own);
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        AssertCertified("b", "localhost");
+    }
+
+    [SkippableFact]
+    public async Task The_join_file_of_a_cluster_without_TLS_allows_plain_clients_anywhere()
+    {
+        await SucceedAsync("a", "", "init", A, "--no-tls");
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        Assert.Equal("Anywhere", SettingsOf("b").Text["Security:PlainClients"]);
+        Assert.Equal([$"http://{B}:8181", $"http://{A}:8181"], SettingsOf("b").Urls);
+    }
+
+    private void AssertCertified(string machine, params string[] hosts)
+    {
+        using var certificate = X509Certificate2.CreateFromPemFile(SettingsOf(machine).Text["Https:CertificateFile"]!);
+        using var chain = new X509Chain();
+        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
+        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
+        chain.ChainPolicy.CustomTrustStore.ImportFromPem(Read(machine, "ca.pem"));
+        Assert.True(chain.Build(certificate));
+        Assert.All(hosts, host => Assert.True(certificate.MatchesHostname(host), host));
+    }
+
+    private ServerSettings SettingsOf(string machine) => new SettingsFolder(PathOf(machine)).ReadSettings()!;
 
     private string PathOf(string machine, string file = "") => Path.Combine(_machines.Path, machine, file);
 

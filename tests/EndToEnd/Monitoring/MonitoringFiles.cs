@@ -19,11 +19,14 @@ internal static partial class MonitoringFiles
         string text = File.ReadAllText(Path.Combine(Folder, "prometheus", "prometheus.yaml"));
         (string From, string To)[] replacements =
         [
-            ("10.0.0.11:8181", $"{cluster[1].Http.Url}"),
-            ("10.0.0.12:8181", $"{cluster[2].Http.Url}"),
-            ("10.0.0.13:8181", $"{cluster[3].Http.Url}"),
-            ("10.0.0.20:8080", $"127.0.0.1:{cluster.GatewayPort}"),
+            ("10.0.0.11:8444", $"{cluster[1].Http.Url}"),
+            ("10.0.0.12:8444", $"{cluster[2].Http.Url}"),
+            ("10.0.0.13:8444", $"{cluster[3].Http.Url}"),
+            ("10.0.0.31:8443", $"127.0.0.1:{cluster.GatewayPort}"),
             ("_interval: 15s", "_interval: 1s"),
+            ("scheme: https", "scheme: http"),
+            ("ca_file:", "# ca_file:"),
+            ("credentials_file:", "# credentials_file:"),
         ];
         foreach ((string from, string to) in replacements)
         {

@@ -18,6 +18,9 @@ public sealed partial class RunbookTests
     private const string SingleNode = "first-cluster#a-single-node";
     private const string Unattended = "first-cluster#with-cloud-init-or-ansible";
 
+    // This page begins with a cluster of its own, which has no TLS.
+    private const string TlsByHand = "turn-on-tls";
+
     private static readonly string[] Growth = [SingleNode, "grow"];
 
     // In the order of the run. The last pages leave fewer nodes.
@@ -56,7 +59,7 @@ public sealed partial class RunbookTests
         IEnumerable<string> pages = Directory
             .EnumerateFiles(Folder, "*.md")
             .Select(static file => Path.GetFileNameWithoutExtension(file));
-        string[] parts = [.. Pages, .. Growth, Unattended];
+        string[] parts = [.. Pages, .. Growth, Unattended, TlsByHand];
         Assert.Equal(
             parts.Except([SingleNode, Unattended]).Order(StringComparer.Ordinal),
             pages.Append(Guide).Except(WithoutCommands).Order(StringComparer.Ordinal)
@@ -69,6 +72,17 @@ public sealed partial class RunbookTests
 
     [SkippableFact, Trait("Category", "nightly")]
     public Task A_single_node_with_data_grows_while_a_client_counts() => RunAsync(Growth);
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public Task Restarts_and_backups_work_while_TLS_is_turned_on_by_hand() => RunAsync([TlsByHand]);
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public Task The_traffic_between_the_machines_shows_no_key_name_value_or_token()
+    {
+        Skip.If(Programs.Find("tcpdump") is null, "tcpdump is not installed");
+        Skip.If(Programs.Find("socat") is null, "socat is not installed");
+        return RunAsync(["first-cluster"], "captured");
+    }
 
     [SkippableTheory, Trait("Category", "nightly")]
     [InlineData("at-once")]

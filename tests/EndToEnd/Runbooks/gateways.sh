@@ -5,8 +5,8 @@ silence=55 # seconds; Debian's own haproxy.cfg closes a silent connection after 
 failover=15 # seconds; the page says about five, and a busy machine needs more
 
 # proxy_redis SECONDS ARGUMENT... and proxy_http SECONDS PATH OPTION...: send a request through HAProxy, with a timeout.
-proxy_redis() { on web REDISCLI_AUTH="$token" timeout "$1" redis-cli -e -h "${address[proxy]}" "${@:2}"; }
-proxy_http() { on web curl -fsN -m "$1" --oauth2-bearer "$token" "http://${address[proxy]}:8080$2" "${@:3}"; }
+proxy_redis() { on web REDISCLI_AUTH="$token" timeout "$1" redis-cli -e --tls "${trust[@]}" -h "${address[proxy]}" "${@:2}"; }
+proxy_http() { on web curl -fsN -m "$1" --oauth2-bearer "$token" "${trust[@]}" "https://${address[proxy]}:8443$2" "${@:3}"; }
 
 proxy_writes() { proxy_redis 1 set route redis >/dev/null && proxy_http 1 /v1/kv/route -X PUT -d http >/dev/null; }
 has_redis_clients() { [[ $(on "$1" ss -Htn state established 'sport = 6379') ]]; }

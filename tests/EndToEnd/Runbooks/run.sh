@@ -7,6 +7,7 @@
 # BUILD is the configuration of the built programs. FOLDER has a file for each block of commands, in order, named
 # NUMBER.PAGE.MACHINE. Its output goes to the same name with .out. The first block that fails ends the run.
 # ORDER is as-written by default. With at-once or reversed, the first block makes join files, and the others are joins.
+# With captured, the blocks set up the cluster whose traffic capture.sh examines.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 build=$1 steps=$(realpath "$2") order=${3:-as-written}
@@ -19,11 +20,14 @@ work=/mnt base=/
 . "$root/tests/EndToEnd/Runbooks/gateways.sh"
 # shellcheck source=tests/EndToEnd/Runbooks/counter.sh
 . "$root/tests/EndToEnd/Runbooks/counter.sh"
+# shellcheck source=tests/EndToEnd/Runbooks/capture.sh
+. "$root/tests/EndToEnd/Runbooks/capture.sh"
 # Everything else ends with the namespaces.
 trap '(($? == 0)) || tail -n 12 "$work"/*/var/log/diststore/*.log' EXIT
 address=([hub]=10.0.0.1 [a]=10.0.0.11 [b]=10.0.0.12 [c]=10.0.0.13 [d]=10.0.0.14 [e]=10.0.0.15)
 address+=([web]=10.0.0.21 [proxy]=10.0.0.30 [gw1]=10.0.0.31 [gw2]=10.0.0.32)
 clean+=(DOTNET_gcServer=0 DOTNET_TieredPGO=0)
+trust=(--cacert /etc/diststore/ca.pem) # for curl and redis-cli
 token='' # the access token that a block has printed last
 
 # on NAME COMMAND...: as in machines.sh, but the machine has a host name of its own, which is the name of its node.
@@ -119,19 +123,29 @@ lose() {
   boot "$1"
 }
 
-# add_certificate: node a gets a certificate for HTTPS, which it serves after its next restart, and the operator a renewed one.
-add_certificate() {
-  local secrets=$work/a/etc/diststore/secrets
-  local folder
-  for folder in "$work"/a/root/{old,new}; do
-    mkdir -p "$folder"
-    openssl req -x509 -newkey rsa:2048 -noenc -days 365 -subj /CN=a -addext subjectAltName=IP:10.0.0.11 \
-      -keyout "$folder/a-key.pem" -out "$folder/a.pem" 2>/dev/null
+# install_package NAME...: starts machines that have the package.
+install_package() {
+  local name
+  for name; do
+    boot "$name"
+    on "$name" sh -c 'apt-get install -y /tmp/diststore_*.deb' >/dev/null
   done
-  cp "$work"/a/root/old/a{,-key}.pem "$secrets"
-  chmod 640 "$secrets/a-key.pem"
-  sed -i 's|"Data":|"Https": { "CertificateFile": "/etc/diststore/secrets/a.pem", "KeyFile": "/etc/diststore/secrets/a-key.pem" },\n    &|' \
-    "$work/a/etc/diststore/diststore.json"
+}
+
+set_up_without_tls() {
+  local name
+  install_package a b c
+  on a diststore init "${address[a]}" "${address[b]}" "${address[c]}" --no-tls
+  for name in b c; do on a diststore join-file | on "$name" diststore join -; done
+  on a diststore put greeting hello
+}
+
+# add_certificate: the operator gets a certificate of their own for node a, from a CA that the cluster trusts.
+add_certificate() {
+  on a mkdir /root/new
+  on a openssl req -x509 -newkey rsa:2048 -noenc -days 365 -subj /CN=a -keyout /root/new/a-key.pem -out /root/new/a.pem \
+    -CA /etc/diststore/ca.pem -CAkey /etc/diststore/secrets/ca-key.pem \
+    -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:10.0.0.11 2>/dev/null
 }
 
 # start_redis: Redis runs on the hub and has data. The cluster is empty.
@@ -177,8 +191,9 @@ reset_masters() {
 prepare() {
   case $1 in
     move-from-redis) start_redis ;;
+    connect-programs) boot proxy ;;
     replace-a-dead-machine) lose b ;;
-    rotate-secrets) add_certificate ;;
+    turn-on-tls) set_up_without_tls ;;
     back-up-and-restore) redis_on_a rpush jobs:mail {1..3000} ;; # a list that needs pages
     lost-writes) quarantine_store ;;
     upgrade)
@@ -205,9 +220,10 @@ finish() {
       test_gateway_failures
       stop_gateways
       ;;
+    turn-on-tls) on a diststore backup /root/ ;;
     grow)
       stop_counter
-      [[ $(on a diststore get greeting --strong --url "http://${address[c]}:8181" \
+      [[ $(on a diststore get greeting --strong --url "https://${address[c]}:8444" \
         --token-file /etc/diststore/secrets/admin-token) == hello ]] || fail "the single node's data is lost"
       [[ ! -e $work/e/etc/diststore/secrets/admin-token ]] || fail "the cache-only node has the admin token"
       ;;
@@ -232,6 +248,8 @@ run_page() {
   step "$1"
   prepare "$1"
   for block in "$steps"/*."$1".*; do
+    # Not earlier, because the page replaces the CA first.
+    if grep -q 'new/a-key.pem' "$block"; then add_certificate; fi
     run_block "$block"
     # The first block has restarted the single node. The others must not disturb its clients.
     if [[ $1 == grow && ! $counter ]]; then
@@ -245,10 +263,7 @@ run_page() {
 # run_unattended: does the work of cloud-init or Ansible.
 run_unattended() {
   local blocks=("$steps"/*) name block job joins=() i
-  for name in a b c web; do
-    boot "$name"
-    on "$name" sh -c 'apt-get install -y /tmp/diststore_*.deb' >/dev/null
-  done
+  install_package a b c web
   run_block "${blocks[0]}"
   for name in b c; do cp "$work/a/root/node.join" "$work/$name/root"; done
   cp "$work/a/root/gateway.join" "$work/web/root"
@@ -269,6 +284,8 @@ make_package
 make_hub
 if [[ $order == as-written ]]; then
   for page in $(cd "$steps" && printf '%s\n' * | cut -d . -f 2 | uniq); do run_page "$page"; done
+elif [[ $order == captured ]]; then
+  run_captured
 else
   run_unattended
 fi

@@ -61,7 +61,7 @@ public sealed class HttpsTests
             string[] healthy =
             [
                 "env",
-                "Diststore__Http__Enabled=false",
+                "Diststore__Security__PlainClients=Nowhere",
                 $"Diststore__Https__Port={port}",
                 "bash",
                 Path.Combine(Programs.Root(), "docker", "healthy.sh"),
@@ -95,7 +95,7 @@ public sealed class HttpsTests
         string[] Https(string name, int port, int clearPort) =>
             [
                 $"--Diststore:Node:Name={name}",
-                "--Diststore:Http:Enabled=false",
+                "--Diststore:Security:PlainClients=Nowhere",
                 $"--Diststore:Http:Port={clearPort}",
                 $"--Diststore:Https:Port={port}",
                 $"--Diststore:Https:CertificateFile={Pem(name)}",

@@ -12,9 +12,6 @@ public sealed record HttpOptions
     [Range(0, IPEndPoint.MaxPort)]
     public int Port { get; set; } = 8181;
 
-    /// <summary>If false, the HTTP API is served with TLS only.</summary>
-    public bool Enabled { get; set; } = true;
-
     /// <summary>
     /// Hosts that requests may name besides Node:Address; others get 421. Behind a proxy, add the public host.
     /// </summary>

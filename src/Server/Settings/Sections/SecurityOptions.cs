@@ -22,6 +22,13 @@ public sealed class SecurityOptions
     public bool AllowInsecure { get; set; }
 
     /// <summary>
+    /// The addresses on which HTTP and Redis clients may connect without TLS. The commands init and join set Loopback.
+    /// </summary>
+    /// <value>Anywhere, Loopback or Nowhere</value>
+    [EnumDataType(typeof(PlainClients), ErrorMessage = "It takes Anywhere, Loopback or Nowhere.")]
+    public PlainClients PlainClients { get; set; }
+
+    /// <summary>
     /// Bearer tokens that allow everything; prefer Security:TokensFile. Without any token, the API is open.
     /// </summary>
     /// <value>one or more bearer tokens without spaces, separated by commas</value>
