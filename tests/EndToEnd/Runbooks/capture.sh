@@ -34,7 +34,7 @@ back_up_beside_a_thief() {
   on a service diststored stop
   ip netns exec "$id-a" socat -u TCP-LISTEN:8181,reuseaddr,fork "OPEN:$work/stolen,create,append" &
   until_ok 10 "the thief listens" on a bash -c 'echo listens >/dev/tcp/127.0.0.1/8181' 2>/dev/null
-  on a diststore backup /root/
+  on a diststore backup /var/tmp/
   [[ $(<"$work/stolen") == listens ]] || fail "the port 8181 has got a request"
 }
 

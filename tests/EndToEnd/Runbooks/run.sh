@@ -220,7 +220,7 @@ finish() {
       test_gateway_failures
       stop_gateways
       ;;
-    turn-on-tls) on a diststore backup /root/ ;;
+    turn-on-tls) on a diststore backup /var/tmp/ ;;
     grow)
       stop_counter
       [[ $(on a diststore get greeting --strong --url "https://${address[c]}:8444" \
