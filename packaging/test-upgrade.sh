@@ -7,12 +7,15 @@ element=$(printf 'element%.0s' {1..10})
 
 # build_old_package: builds the commit that froze the formats with its own script, and sets old_package.
 build_old_package() {
-  local root=${folder%/*} commit
+  local root=${folder%/*} commit raised
   [[ $(git -C "$root" rev-parse --is-shallow-repository) == false ]] ||
     fail "the upgrade test needs the whole history. Run 'git fetch --unshallow' in a clone, or set OLD_PACKAGE"
   commit=$(git -C "$root" log -1 --format=%H -- "$frozen")
   [[ $commit ]] || fail "no commit has $frozen. Commit it, or set OLD_PACKAGE"
-  step "building $commit, which froze the formats"
+  # No rolling upgrade crosses a change of the protocol number.
+  raised=$(git -C "$root" log -1 --format=%H -G'const ushort CurrentProtocol' "$commit..HEAD" -- src)
+  commit=${raised:-$commit}
+  step "building $commit, the oldest that must run beside this one"
   git clone --quiet --no-checkout "$root" "$work/old"
   git -C "$work/old" checkout --quiet --detach "$commit"
   old_package=$(PACKAGE_NO_BUILD='' "$work/old/packaging/build.sh" 2>"$work/old-build.log")
@@ -125,14 +128,13 @@ roll() {
 
 # The earlier tests check how the new package sets a cluster up. So this test sets the same machines up again.
 set_up_old_cluster() {
-  local name plain=()
+  local name
   for name in a b c web gateway; do
     on "$name" dpkg -P diststore >>"$work/$name.log" 2>&1
     install_on "$name" "$old_package"
   done
-  # The clients of this test call the gateway and the cache-only node from the hub. An old package may lack the option.
-  if [[ $(on a diststore init --help) == *--no-tls* ]]; then plain=(--no-tls); fi
-  exits 0 a init "${address[a]}" "${address[b]}" "${address[c]}" --name a "${plain[@]}"
+  # The clients of this test call the gateway and the cache-only node from the hub.
+  exits 0 a init "${address[a]}" "${address[b]}" "${address[c]}" --name a --no-tls
   echo "Authorization: Bearer $(<"$work/a/etc/diststore/secrets/admin-token")" >"$work/header"
   for name in b c; do join_file a | exits 0 "$name" join - --name "$name"; done
   join_file a --cache-only | exits 0 web join - --name web
