@@ -43,6 +43,10 @@ internal sealed partial class ConnectionLimit(
     private readonly HashSet<TrackedConnection> _established = []; // without replaced ones; guarded by _lock
     private readonly NewConnections _new = new(Math.Max(MinNewBytes, budget.MaxBytes / 8), time);
 
+    // Otherwise thousands of evictions would fill the thread pool. In the clients' own queue they would wait behind the
+    // flood, and keep their memory meanwhile.
+    private readonly ClientScheduler _disconnects = new();
+
     // Each LogThrottle allows one log line per period and address. All clients are passed as IPAddress.None, so they
     // share that one line.
     private readonly LogThrottle _connectionRefusalLines = new(time, LogPeriod);
@@ -246,7 +250,7 @@ internal sealed partial class ConnectionLimit(
             LogDisconnected(connection.RemoteEndPoint, reason);
         }
 
-        connection.Abort(new ConnectionAbortedException(reason));
+        _disconnects.RunOrEnqueue(() => connection.Abort(new ConnectionAbortedException(reason)));
     }
 
     private void AbortAll()

@@ -13,6 +13,9 @@ internal sealed class NewConnection(NewConnections owner, NewConnections.Address
     /// <summary>False after the connection was established, evicted or closed.</summary>
     public bool IsCounted { get; set; } = true;
 
+    /// <summary>True after <see cref="Evict"/>. The socket closes a moment later. Written without the lock.</summary>
+    public bool IsEvicted { get; private set; }
+
     /// <summary>The estimated memory of the connection, in bytes.</summary>
     public long Bytes { get; set; }
 
@@ -34,5 +37,9 @@ internal sealed class NewConnection(NewConnections owner, NewConnections.Address
         }
     }
 
-    public void Evict() => evict();
+    public void Evict()
+    {
+        IsEvicted = true;
+        evict();
+    }
 }

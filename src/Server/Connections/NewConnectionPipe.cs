@@ -90,6 +90,11 @@ internal sealed class NewConnectionPipe(IDuplexPipe inner, NewConnection connect
             return ValueTask.FromResult(new ReadResult(_hello, isCanceled: false, isCompleted: false));
         }
 
+        if (connection.IsEvicted)
+        {
+            return ValueTask.FromException<ReadResult>(new ConnectionAbortedException("the connection was evicted"));
+        }
+
         return connection.IsCounted ? ReadNewAsync(cancellationToken) : _input.ReadAsync(cancellationToken);
     }
 

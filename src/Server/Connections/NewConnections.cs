@@ -29,6 +29,8 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
     // A client that is slower than the server must still finish these before they count as stalled.
     private const int MaxHandshakesPerAddress = 64;
 
+    private const int LongRequestBytes = 16 * 1024; // of memory, which 4 KiB of input need
+
     private readonly Lock _lock = new(); // guards the fields below
     private readonly HashSet<NewConnection> _connections = [];
     private readonly HashSet<NewConnection> _withTls = [];
@@ -105,7 +107,7 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
         }
     }
 
-    /// <summary>Adds to the memory of a connection, and evicts others until it fits.</summary>
+    /// <summary>Adds to the memory of a connection, and evicts connections until all fit.</summary>
     public void Charge(NewConnection connection, long bytes)
     {
         List<NewConnection> evicted = [];
@@ -125,7 +127,7 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
             Resize(connection, Math.Min(connection.Bytes + bytes, MaxConnectionBytes));
             if (_bytes > maxBytes)
             {
-                evicted = FreeMemory(except: connection);
+                evicted = FreeMemory(connection);
             }
         }
 
@@ -182,18 +184,26 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
 
     // Returns the connections that it has removed. Within one address the largest goes first, which spares ordinary
     // clients that share a proxy with a flood.
-    private List<NewConnection> FreeMemory(NewConnection except)
+    private List<NewConnection> FreeMemory(NewConnection growing)
     {
         long stalledBefore = StalledBefore();
-        NewConnection[] candidates =
-        [
-            .. _connections
-                .Where(other => other.Bytes > 0 && other != except)
-                .OrderByDescending(other => (other.Address.Bytes, IsStalled(other, stalledBefore), other.Bytes)),
-        ];
+        IOrderedEnumerable<NewConnection> others = _connections
+            .Where(other => other.Bytes > 0 && other != growing)
+            .OrderByDescending(other => (other.Address.Bytes, IsStalled(other, stalledBefore), other.Bytes));
+
+        // A long request does not displace others of its own address until they have stalled. Otherwise the process
+        // would parse every request of a flood, only to drop it for the next one.
+        bool isLong = growing.Bytes >= LongRequestBytes && !_withTls.Contains(growing);
+        NewConnection? first = others.FirstOrDefault();
+        if (isLong && first?.Address == growing.Address && !IsStalled(first, stalledBefore))
+        {
+            Remove(growing);
+            return [growing];
+        }
 
         // Frees more than is needed now. Otherwise each packet of a flood would cause a sort.
         long targetBytes = maxBytes - (maxBytes / 16);
+        NewConnection[] candidates = [.. others];
         List<NewConnection> removed = [];
         for (int i = 0; i < candidates.Length && _bytes > targetBytes; i++)
         {

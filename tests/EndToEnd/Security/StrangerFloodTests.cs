@@ -91,6 +91,11 @@ public sealed class StrangerFloodTests(ITestOutputHelper output) : IAsyncLifetim
         await WatchAsync("HTTP, node", Primary.Process, atNode, () => LeaveUnfinishedAsync(atNode, http));
         await WatchAsync("HTTP, gateway", gateway.Process, atGateway, () => LeaveUnfinishedAsync(atGateway, http));
         await WatchAsync("Redis, node", secondary.Process, atRedis, () => LeaveUnfinishedAsync(atRedis, redis));
+        await WatchAsync("HTTP, many evictions at once", Primary.Process, atNode, async () =>
+        {
+            await LeaveUnfinishedAsync(atNode, "G", count: 9500);
+            await LeaveUnfinishedAsync(atNode, http, count: 200);
+        });
 
         Assert.True(_problems.Count == 0, $"{string.Join('\n', _problems)}\n{_cluster.Tails()}");
     }
@@ -187,10 +192,10 @@ public sealed class StrangerFloodTests(ITestOutputHelper output) : IAsyncLifetim
     }
 
     // Opens all connections first, so that their bytes arrive faster than the server can parse them.
-    private async Task LeaveUnfinishedAsync(IPEndPoint target, string request)
+    private async Task LeaveUnfinishedAsync(IPEndPoint target, string request, int count = 9900)
     {
         byte[] bytes = Encoding.ASCII.GetBytes(request);
-        Socket[] sockets = [.. Enumerable.Range(0, 9900).Select(static _ => NewSocket())];
+        Socket[] sockets = [.. Enumerable.Range(0, count).Select(static _ => NewSocket())];
         Array.ForEach(sockets, _clients.Add);
         foreach (Socket socket in sockets)
         {

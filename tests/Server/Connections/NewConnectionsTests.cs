@@ -72,7 +72,8 @@ public sealed class NewConnectionsTests
         Add("a first").Charge(4 * Unit);
         Add("a second").Charge(4 * Unit);
 
-        Assert.Equal(["a first"], _evicted);
+        // No connection has stalled, so the long request itself is evicted.
+        Assert.Equal(["a second"], _evicted);
     }
 
     [Fact]
