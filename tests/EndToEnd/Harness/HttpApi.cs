@@ -42,15 +42,11 @@ internal sealed class HttpApi : IDisposable
                 ),
         };
         _client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(20) };
-        UseToken(token);
+        _client.DefaultRequestHeaders.Authorization = token is null ? null : new("Bearer", token);
     }
 
     /// <summary>Scheme, address and port, without a slash at the end.</summary>
     public string Url { get; }
-
-    /// <summary>Sets the access token of all further requests.</summary>
-    public void UseToken(string? token) =>
-        _client.DefaultRequestHeaders.Authorization = token is null ? null : new("Bearer", token);
 
     /// <summary>Sends a request.</summary>
     /// <param name="method">GET, POST ...</param>

@@ -37,9 +37,6 @@ internal sealed record ClusterShape
     /// <summary>More settings for every node, as <c>Section:Name=value</c> below <c>Diststore:</c>.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
-    /// <summary>The access token that the test sends to the nodes, if their settings require one.</summary>
-    public string? Token { get; init; }
-
     /// <summary>The command that starts a gateway, such as <c>env</c> with variables.</summary>
     public IReadOnlyList<string> GatewayPrefix { get; init; } = [];
 
@@ -117,7 +114,6 @@ internal sealed class ProcessCluster : IAsyncDisposable
                 )),
         ];
         _gatewayPrefix = shape.GatewayPrefix;
-        Array.ForEach(_nodes, node => node.Http.UseToken(shape.Token));
     }
 
     /// <summary>The name of the cluster.</summary>

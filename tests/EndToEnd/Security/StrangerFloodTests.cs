@@ -61,7 +61,6 @@ public sealed class StrangerFloodTests(ITestOutputHelper output) : IAsyncLifetim
             {
                 Nodes = 3,
                 Settings = Settings,
-                Token = Token,
                 Prefix = static _ => HeapLimit,
                 GatewayPrefix = HeapLimit,
             }
