@@ -39,7 +39,7 @@ internal static class ClientPorts
             connection =>
             {
                 Task serving = limit.ServeAsync(connection, next, refusal); // counts before its first wait
-                accepts.OnCounted();
+                limit.AfterDisconnects(accepts.OnCounted);
                 return serving;
             }
         );

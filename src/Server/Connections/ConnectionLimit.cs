@@ -181,6 +181,12 @@ internal sealed partial class ConnectionLimit(
         }
     }
 
+    /// <summary>
+    /// Runs an action behind the disconnects that are queued. If accepts did not wait for them, evicted connections
+    /// would pile up, each with its memory and its file descriptor.
+    /// </summary>
+    public void AfterDisconnects(Action action) => _disconnects.RunOrEnqueue(action);
+
     private async Task RefuseAsync(ConnectionContext connection, byte[]? refusal)
     {
         if (_connectionRefusalLines.ShouldLog(IPAddress.None, out _))

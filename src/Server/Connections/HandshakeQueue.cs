@@ -4,7 +4,7 @@ using Diststore.Core.Concurrency;
 namespace Diststore.Server.Connections;
 
 /// <summary>
-/// Limits the rate of TLS handshakes. Each costs about a millisecond of processor time, and a client can demand it
+/// Limits the rate of TLS handshakes. Each costs milliseconds of processor time, and a client can demand it
 /// without any secret. Each address has a queue, and the queues are served round-robin. So a flood delays only the
 /// clients of its own address. Thread-safe.
 /// </summary>
