@@ -250,6 +250,7 @@ public sealed class BackupTests : IDisposable
     {
         using var file = new MemoryStream();
         await using RocksStore store = RocksStore.Open(_folder.Options with { ClusterId = "a\e[2J" });
+        await store.FillAsync(1);
         await store.BackupAsync(file);
         file.Position = 0;
 
