@@ -16,27 +16,9 @@ internal sealed class AcceptLimit(SocketTransportFactory sockets) : IConnectionL
 
     private readonly SemaphoreSlim _uncounted = new(MaxUncounted);
 
-    public async ValueTask<IConnectionListener> BindAsync(
-        EndPoint endpoint,
-        CancellationToken cancellationToken = default
-    ) => new Listener(await sockets.BindAsync(endpoint, cancellationToken), _uncounted);
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
+        new PacedListenerFactory(sockets, _uncounted.WaitAsync).BindAsync(endpoint, cancellationToken);
 
     /// <summary>Must be called once for each accepted connection.</summary>
     public void OnCounted() => _uncounted.Release();
-
-    private sealed class Listener(IConnectionListener inner, SemaphoreSlim uncounted) : IConnectionListener
-    {
-        public EndPoint EndPoint => inner.EndPoint;
-
-        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
-        {
-            await uncounted.WaitAsync(cancellationToken);
-            return await inner.AcceptAsync(cancellationToken);
-        }
-
-        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) =>
-            inner.UnbindAsync(cancellationToken);
-
-        public ValueTask DisposeAsync() => inner.DisposeAsync();
-    }
 }

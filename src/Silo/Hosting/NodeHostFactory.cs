@@ -177,6 +177,17 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         settings.AddConnectionGuard(services);
         services.AddOptions<SiloConnectionOptions>().Configure<ConnectionGuard>(RequireHandshake);
 
+        // Orleans registers one factory of listeners for each of its two ports. The last registration of a key counts.
+        foreach (ServiceDescriptor port in services.Where(IsListenerFactory).ToArray())
+        {
+            services.AddKeyedSingleton(port.ServiceKey, (provider, key) =>
+                ConnectionGuard.PaceAccepts((IConnectionListenerFactory)port.KeyedImplementationFactory!(provider, key))
+            );
+        }
+
+        static bool IsListenerFactory(ServiceDescriptor service) =>
+            service.IsKeyedService && service.ServiceType == typeof(IConnectionListenerFactory);
+
         void RequireHandshake(SiloConnectionOptions connections, ConnectionGuard guard)
         {
             connections.ConfigureSiloInboundConnection(connection =>

@@ -3,6 +3,7 @@ using System.Net;
 using System.Text.Json;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
 namespace Diststore.Silo.Voters;
 
@@ -22,6 +23,9 @@ internal static class VoterServer
         // Replace ASP.NET's ActivitySource with a source to which no exporter listens. Otherwise each call to a voter
         // would be exported as a trace of its own.
         builder.Services.AddSingleton(new ActivitySource("Diststore.Voters"));
+        builder.Services.AddSingleton(static provider =>
+            ConnectionGuard.PaceAccepts(ActivatorUtilities.CreateInstance<SocketTransportFactory>(provider))
+        );
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {

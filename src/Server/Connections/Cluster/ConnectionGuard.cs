@@ -51,8 +51,18 @@ public sealed partial class ConnectionGuard(
     private readonly NewConnections _pending = new(MaxPendingBytes, time);
     private readonly HandshakeQueue _handshakes = new(HandshakesPerSecond, time);
 
+    // Otherwise a burst of handshakes would take all threads of the pool, and replication would wait.
+    private readonly ClientScheduler _handshakeWorker = new(maxWorkers: 1);
+
     // The timestamp at which each problem was logged. Guarded by _lock.
     private readonly Dictionary<PeerProblem, long> _logged = [];
+
+    /// <summary>
+    /// Lets each accept wait behind the work that the thread pool has queued. Otherwise a stranger who connects again
+    /// and again would fill that queue, and the node would look dead.
+    /// </summary>
+    public static IConnectionListenerFactory PaceAccepts(IConnectionListenerFactory listeners) =>
+        new PacedListenerFactory(listeners, static async _ => await Task.Yield());
 
     /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
     /// <remarks>
@@ -206,6 +216,7 @@ public sealed partial class ConnectionGuard(
             opening.RestartTimeout(System.Threading.Timeout.InfiniteTimeSpan);
             if (await _handshakes.TryWaitAsync(pipe))
             {
+                await _handshakeWorker.Yield();
                 opening.RestartTimeout(Timeout);
                 await next(context);
             }
