@@ -89,7 +89,7 @@ takes_writes() { [[ $(on 4 timeout 2 "$peers/valkey-cli" --no-auth-warning -a "$
 start_one_address() {
   if [[ $system == diststore ]]; then
     start_on 4 address dotnet "$(program src/Gateway Diststore.Gateway)" "${common[@]}" --Diststore:Redis:Port=6379 \
-      --Diststore:Cluster:Join="$network.1,$network.2,$network.3" --Diststore:Security:Tokens="$PASSWORD"
+      --Diststore:Cluster:Join="$network.1,$network.2,$network.3" --Diststore:Security:RequireTokens=true
   else
     configure_haproxy address 127.0.0.1:6379 "$PASSWORD" "$network".{1,2,3}:6379
     start_on 4 address haproxy -db -f "$work/address.conf"

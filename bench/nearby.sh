@@ -52,7 +52,7 @@ create_network() {
 start_node() { # MACHINE NUMBER OPTION...
   start_on "$1" "node-$2" dotnet "$(program src/Silo Diststore.Silo)" "${common[@]}" --Diststore:Node:Name="node-$2" \
     --Diststore:Node:Address="$network.$2" --Diststore:Cluster:Join="$network.1,$network.2,$network.3" \
-    --Diststore:Http:Port=$((8180 + $2)) "${@:3}"
+    --Diststore:Http:Port=$((8180 + $2)) --Diststore:Security:AllowInsecure=true "${@:3}"
 }
 
 load_on() { on "$1" dotnet "$(program bench/Load Diststore.Load)" redis --keys "$keys" --seconds "$seconds" "${@:2}"; }

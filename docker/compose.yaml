@@ -25,12 +25,13 @@ x-monitoring: &monitoring
 x-cluster: &cluster
   Diststore__Cluster__Id: compose
   Diststore__Cluster__Join: ${DISTSTORE_NETWORK:-172.30.74}.11,${DISTSTORE_NETWORK:-172.30.74}.12,${DISTSTORE_NETWORK:-172.30.74}.13
-  Diststore__Security__TokensFile: /secrets/tokens
+  Diststore__Security__RequireTokens: "true"
 
 x-silo-settings: &silo-settings
   <<: *cluster
   Diststore__Data__Path: /data
   Diststore__Security__ClusterKeyFile: /cluster-key/key
+  Diststore__Security__TokensFile: /cluster-key/tokens
 
 x-silo: &silo
   <<: *container
@@ -62,7 +63,7 @@ services:
       Diststore__Node__Address: &silo-1 ${DISTSTORE_NETWORK:-172.30.74}.11
     networks:
       default: { ipv4_address: *silo-1 }
-    volumes: [silo-1-data:/data, secrets:/secrets:ro, cluster-key:/cluster-key:ro]
+    volumes: [silo-1-data:/data, cluster-key:/cluster-key:ro]
 
   silo-2:
     <<: *silo
@@ -72,7 +73,7 @@ services:
       Diststore__Node__Address: &silo-2 ${DISTSTORE_NETWORK:-172.30.74}.12
     networks:
       default: { ipv4_address: *silo-2 }
-    volumes: [silo-2-data:/data, secrets:/secrets:ro, cluster-key:/cluster-key:ro]
+    volumes: [silo-2-data:/data, cluster-key:/cluster-key:ro]
 
   silo-3:
     <<: *silo
@@ -82,7 +83,7 @@ services:
       Diststore__Node__Address: &silo-3 ${DISTSTORE_NETWORK:-172.30.74}.13
     networks:
       default: { ipv4_address: *silo-3 }
-    volumes: [silo-3-data:/data, secrets:/secrets:ro, cluster-key:/cluster-key:ro]
+    volumes: [silo-3-data:/data, cluster-key:/cluster-key:ro]
 
   # Serves all clients. So their address survives the loss of any node, and both connections of a Celery worker reach
   # one process.

@@ -2,10 +2,10 @@
 # Runs before the nodes of compose.yaml. Creates the secrets that are missing, and keeps the others.
 #
 #   /cluster-key/key        the cluster key; only the nodes mount it
+#   /cluster-key/tokens     the hashes of the access tokens with which the nodes found the cluster
 #   /secrets/gateway-key    the key of the gateway
 #   /secrets/token          an access token with the role admin
-#   /secrets/tokens         the hashes of the access tokens, for Security:TokensFile
-#   /monitoring-secrets/    an access token with the role read, for Prometheus
+#   /monitoring-secrets/    an access token with the role metrics, for Prometheus
 set -euo pipefail
 umask 077
 
@@ -25,15 +25,17 @@ hash_of() { tr -d '\n' <"$1" | sha256sum | cut -c 1-64; }
 [[ -e /cluster-key/key ]] || store /cluster-key/key random
 store /secrets/gateway-key diststored --key-file /cluster-key/key --gateway-key gateway
 
-if [[ ! -e /secrets/tokens ]]; then
-  store /secrets/token random
-  store /secrets/tokens echo "admin admin $(hash_of /secrets/token)"
-fi
+[[ -e /secrets/token ]] || store /secrets/token random
+# The monitoring runs as other users.
+[[ -e /monitoring-secrets/token ]] || (umask 022; store /monitoring-secrets/token random)
 
-token=/monitoring-secrets/token
-umask 022 # the monitoring runs as other users
-[[ -e $token ]] || store "$token" random
-umask 077
-store /secrets/tokens printf '%s\nmonitoring read %s\n' "$(grep -v '^monitoring ' /secrets/tokens)" "$(hash_of "$token")"
+if [[ -e /secrets/tokens ]]; then
+  # The file of an earlier version, to which the operator may have added tokens.
+  store /cluster-key/tokens sed 's/^monitoring read /monitoring metrics /' /secrets/tokens
+  rm /secrets/tokens
+elif [[ ! -e /cluster-key/tokens ]]; then
+  store /cluster-key/tokens printf 'admin admin %s\nmonitoring metrics %s\n' \
+    "$(hash_of /secrets/token)" "$(hash_of /monitoring-secrets/token)"
+fi
 
 echo "This prints the access token: docker compose exec -T gateway cat /secrets/token"

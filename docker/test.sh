@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the image and tries compose.yaml as the guides say: an import from Redis, "down" and "up" without a variable,
-# tokens, HTTP, the dashboard, the monitoring, backup and restore, and the loss of each node under writes.
+# tokens, settings, HTTP, the dashboard, monitoring, backup and restore, and the loss of each node under writes.
 #
 #   [SDK_IMAGE=...] [RUNTIME_IMAGE=...] docker/test.sh
 #   DISTSTORE_IMAGE=IMAGE docker/test.sh                    tries an image that exists
@@ -13,7 +13,7 @@ project=diststore-test-$$
 http_port=${DISTSTORE_HTTP_PORT:-8080} redis_port=${DISTSTORE_REDIS_PORT:-6379} other_redis_port=16380
 gateway=http://127.0.0.1:$http_port
 prometheus=http://127.0.0.1:${DISTSTORE_PROMETHEUS_PORT:-9090} grafana=http://127.0.0.1:${DISTSTORE_GRAFANA_PORT:-3000}
-token='' source_pid='' writer_pid=''
+token='' kept='' revoked='' source_pid='' writer_pid=''
 
 step() { echo "== $* (after $SECONDS s)"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
@@ -40,11 +40,14 @@ quietly() { compose "$@" >"$scratch/compose.log" 2>&1 || fail "compose $*: $(tai
 diststore() { compose --progress quiet run --rm -T diststore "$@"; }
 http() { curl -fsS -m 10 -H "Authorization: Bearer $token" "$gateway$1" "${@:2}"; }
 status() { curl -sS -m 10 -o /dev/null -w '%{http_code}' "$gateway$1" "${@:2}"; }
+status_with() { status "$2" -H "Authorization: Bearer $1"; }
 anonymous() { timeout 10 redis-cli -p "$redis_port" "$@"; }
 redis() { REDISCLI_AUTH=$token anonymous "$@"; }
 primary() { http /v1/cluster | grep -o '"primary":"[^"]*"' | cut -d'"' -f4; }
 print_token() { compose exec -T gateway cat /secrets/token; }
-print_keys() { compose exec -T silo-1 sha256sum /cluster-key/key /secrets/gateway-key; }
+print_keys() {
+  compose exec -T silo-1 sha256sum /cluster-key/key && compose exec -T gateway sha256sum /secrets/gateway-key
+}
 published() { compose ps --quiet | xargs -n 1 docker port | sort; }
 await_health() { expect 'OK*' diststore check --nodes 3 --wait 2m; }
 
@@ -96,6 +99,25 @@ check_import() {
   source_pid=''
 }
 
+check_configuration() {
+  step "tokens and settings"
+  kept=$(diststore token create reports --role read)
+  revoked=$(diststore token create shop --role write)
+  expect 200 status_with "$revoked" /v1/cluster
+  diststore config export >"$scratch/old.conf"
+  diststore token revoke shop
+  expect '*skipped the token shop*' diststore config apply - <"$scratch/old.conf"
+  diststore config set Data:MaxBytes 1GiB
+  expect 401 status_with "$revoked" /v1/cluster
+}
+
+expect_configuration() {
+  expect 200 status_with "$kept" /v1/cluster
+  expect 401 status_with "$revoked" /v1/cluster
+  expect 'WRONGPASS*' anonymous AUTH "$revoked"
+  expect '*Data:MaxBytes=1 GiB*' diststore config export
+}
+
 check_down_and_up() {
   step "down and up"
   local keys
@@ -104,6 +126,7 @@ check_down_and_up() {
   quietly up --wait
   expect "$token" print_token
   expect "$keys" print_keys
+  expect_configuration
   expect $'first\nsecond' redis -n 1 LRANGE moved 0 -1
   await_health
 }
@@ -115,7 +138,7 @@ check_clients() {
   expect '*' http /v1/kv/answer -X PUT -d 42
   expect 42 redis GET answer
   expect hello diststore get greeting
-  expect 404 status /get/missing -H "Authorization: Bearer $token"
+  expect 404 status_with "$token" /get/missing
   expect $'127.0.0.1\n'"$redis_port" redis SENTINEL GET-MASTER-ADDR-BY-NAME mymaster
 }
 
@@ -124,12 +147,13 @@ check_refusals() {
   expect "6379/tcp -> 127.0.0.1:$redis_port"$'\n'"8080/tcp -> 127.0.0.1:$http_port" published
   expect 401 status /v1/cluster
   expect 401 status /v1/kv/greeting -X PUT -d stranger
-  expect 401 status /v1/kv/greeting -H "Authorization: Bearer wrong$token"
+  expect 401 status_with "wrong$token" /v1/kv/greeting
   expect 'NOAUTH*' anonymous SET greeting stranger
   expect 'WRONGPASS*' anonymous AUTH "wrong$token"
   expect 401 compose exec -T gateway bash -c \
     'exec 3<>/dev/tcp/silo-1/8181 && printf "GET /v1/cluster HTTP/1.0\r\n\r\n" >&3 && head -n 1 <&3 | cut -d" " -f2'
   expect '' compose exec -T gateway ls -A /cluster-key
+  expect $'gateway-key\ntoken' compose exec -T gateway ls -A /secrets
 }
 
 # The page needs no token. It then sends these requests with the token, and with a browser's headers.
@@ -155,6 +179,11 @@ check_monitoring() {
   expect '*DiststoreQueueLong*' curl -fsS -m 10 "$prometheus/api/v1/rules"
   await '*Redis clients*' curl -fsS -m 10 "$grafana/api/dashboards/home"
   await '*"status":"success"*' curl -fsS -m 10 "$grafana/api/datasources/proxy/uid/prometheus/api/v1/query?query=up"
+
+  local metrics_token
+  metrics_token=$(compose exec -T prometheus cat /secrets/token)
+  expect 403 status_with "$metrics_token" /v1/kv/greeting
+  token=$metrics_token expect 'NO@(AUTH|PERM)*' redis GET greeting
   quietly rm --stop --force grafana prometheus
 }
 
@@ -175,6 +204,7 @@ check_backup() {
   expect OK redis SET greeting later
   follow_guide Restore
   expect hello redis GET greeting
+  expect_configuration
   quietly --profile monitoring down --volumes
   follow_guide Restore
   token=$(print_token)
@@ -227,6 +257,7 @@ if [[ -z ${DISTSTORE_IMAGE:-} ]]; then
 fi
 
 check_import
+check_configuration
 check_down_and_up
 check_clients
 check_refusals

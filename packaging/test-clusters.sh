@@ -30,6 +30,8 @@ power_off() {
   for name; do running_in "$name" | xargs -r kill -KILL; done
 }
 
+is_off() { [[ -z $(running_in "$1") ]]; }
+
 # start_load URL: starts four writers and four readers. A writer's value is its key without the last number.
 start_load() {
   local client value
@@ -108,6 +110,8 @@ test_web_servers() {
   step "a gateway joins, and a cache-only node whose ports are blocked at first"
   local name
   new_machines gateway web
+  join_file a | exits 2 gateway join - --name gateway
+  said gateway "--full-node"
   join_file a --gateway | exits 2 gateway join - --name gateway --address "${address[gateway]}"
   said gateway "--no-tls"
   join_file a --gateway | exits 0 gateway join - --name gateway --address "${address[gateway]}" --no-tls
@@ -137,19 +141,6 @@ test_web_servers() {
   done
 }
 
-# spread: runs the commands that `token` has printed on a. The functions stand in for the programs of that machine.
-# shellcheck disable=SC2317,SC2329 # eval calls them
-spread() (
-  diststore() { traced a "$@" 2>>"$work/a.log"; }
-  ssh() {
-    local name
-    for name in "${!address[@]}"; do
-      if [[ ${address[$name]} == "$1" ]]; then exits 0 "$name" "${@:3}"; fi
-    done
-  }
-  eval "$(sed -n "/ ssh NODE /d; s/GATEWAY/${address[gateway]}/; s/CACHE-ONLY/${address[web]}/; /^  diststore /p" "$work/a.said")"
-)
-
 # answers_token NAME STATUS REPLY: succeeds if a machine answers the token of shop so, by HTTP and at its Redis port.
 answers_token() {
   local from=hub host=${address[$1]} url tls=()
@@ -162,27 +153,21 @@ answers_token() {
   [[ $("${client[@]}" curl -s -m 10 --cacert "$ca" -o /dev/null -w '%{http_code}' --oauth2-bearer "$shop" "$url/v1/kv/key-1") == "$2" &&
     $(REDISCLI_AUTH=$shop "${client[@]}" timeout 10 redis-cli "${tls[@]}" -h "$host" GET key-1 2>&1) == *"$3"* ]]
 }
-warns_of_tokens() {
-  local status=0
-  on a diststore check >"$work/check.log" || status=$?
-  ((status == 1)) && grep -q 'a: the access tokens differ' "$work/check.log"
+
+# create_token NAME: creates the token of shop on a machine.
+create_token() {
+  shop=$(traced "$1" token create shop --role write 2>>"$work/$1.log")
+  echo "$shop" >>"$work/secrets"
 }
 
 test_tokens() {
-  step "a token is created, and revoked"
-  local name shop
-  shop=$(traced a token create shop --role write 2>"$work/a.said")
-  echo "$shop" >>"$work/secrets"
-  cat "$work/a.said" >>"$work/a.log"
-  spread
-  for name in a b c web gateway; do until_ok 30 "$name accepts the token" answers_token "$name" 200 value; done
-  on a diststore check --wait 1m
-  exits 0 a token revoke shop
-  until_ok 30 "a warning of check" warns_of_tokens
-  cat "$work/check.log"
-  spread
-  for name in a b c web gateway; do until_ok 30 "$name refuses the token" answers_token "$name" 401 WRONGPASS; done
-  on a diststore check --wait 1m
+  step "a token is created on one node, and revoked on another"
+  local name
+  create_token b
+  for name in a b c web gateway; do until_ok 2 "$name accepts the token" answers_token "$name" 200 value; done
+  join_file a >"$work/old-join-file"
+  exits 0 c token revoke shop
+  for name in a b c web gateway; do answers_token "$name" 401 WRONGPASS || fail "$name does not refuse the revoked token"; done
 }
 
 test_failover() {
@@ -196,6 +181,26 @@ test_failover() {
   [[ $(ask "$api/v1/kv/key-200") == value ]] || fail "a key is gone"
   on "$killed" service diststored start
   until_ok 60 "two masters again" two_masters
+}
+
+test_replacement() {
+  local lost settings revoked=$shop
+  lost=$(of_view secondary)
+  step "$lost, the secondary, is replaced from an old join file, and gets the present settings and tokens"
+  exits 0 a config set Masters:MinInSync 2
+  exits 0 b config set Data:MaxBytes 1GiB
+  create_token c
+  settings=$(on a diststore config -o plain)
+  has "$settings" $'Masters:MinInSync\t2\tset'
+  power_off "$lost"
+  until_ok 30 "$lost is off" is_off "$lost"
+  on "$lost" find /var/lib/diststore -mindepth 1 -delete
+  on "$lost" find /etc/diststore -type f -delete
+  exits 0 "$lost" join - --name "$lost" <"$work/old-join-file"
+  on "$lost" diststore check --nodes a,b,c,web --wait 2m
+  [[ $(on "$lost" diststore config -o plain) == "$settings" ]] || fail "$lost has other settings"
+  answers_token "$lost" 200 value || fail "$lost does not accept the new token"
+  shop=$revoked answers_token "$lost" 401 WRONGPASS || fail "$lost does not refuse the revoked token"
 }
 
 # Each join is the repeat of the one that was killed before it, and must get one step further.

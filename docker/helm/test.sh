@@ -6,6 +6,8 @@
 #
 #   test         runs `helm test`, and asks Sentinel for the primary
 #   forward      uses the dashboard and the Redis port through `kubectl port-forward`
+#   configure    changes the quota by `helm upgrade`, which must restart no pod; creates a token, and revokes one of
+#                the Secret. Each later step must keep these changes.
 #   primary      deletes the primary's pod
 #   upgrade      restarts all pods by `helm upgrade`, which must keep the Secret
 #   secret       upgrades to an existing Secret, which has one more token
@@ -18,7 +20,7 @@
 #   restore      makes a backup, deletes the nodes' volumes, and restores it, by the commands of the chart's README.md
 set -euo pipefail
 here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
-all_steps=(test forward primary upgrade secret drain scale all-pods gateways tls restore)
+all_steps=(test forward configure primary upgrade secret drain scale all-pods gateways tls restore)
 (($#)) || set -- "${all_steps[@]}"
 for step in "$@"; do
   [[ " ${all_steps[*]} " == *" $step "* ]] || { echo "usage: docker/helm/test.sh [${all_steps[*]}]" >&2; exit 2; }
@@ -28,7 +30,7 @@ image=${IMAGE:-diststore:$(sed -n 's/^appVersion: //p' "$here/diststore/Chart.ya
 namespace=diststore-test-$RANDOM
 selector=app.kubernetes.io/instance=diststore,app.kubernetes.io/component=node
 work=$(mktemp -d)
-cordoned='' forwarder='' nodes_secret=diststore
+cordoned='' forwarder='' created_token='' nodes_secret=diststore
 
 k() { kubectl --namespace "$namespace" "$@"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
@@ -38,6 +40,7 @@ cleanup() {
   set +e
   if ((status)); then
     k get pods --output wide
+    k logs --selector job-name=diststore-configure --prefix
     k logs --selector "$selector" --prefix --tail 40
     k logs --selector app.kubernetes.io/component=gateway --all-containers --prefix --tail 40
     k logs --selector diststore/gateway-of --container gateway --prefix --tail 40
@@ -60,7 +63,8 @@ wait_for() { # DESCRIPTION COMMAND...
 }
 
 release() { # HELM_OPTION...
-  helm upgrade --install diststore "$here/diststore" --namespace "$namespace" --reuse-values "$@" >/dev/null
+  helm upgrade --install diststore "$here/diststore" --namespace "$namespace" --reuse-values --timeout 10m "$@" \
+    >/dev/null
   k rollout status statefulset/diststore --timeout 10m >/dev/null
 }
 
@@ -69,6 +73,7 @@ cli() { k exec work -- diststore "$@"; }
 node_with() { cli cluster --output plain | awk -F '\t' -v role="$1" '$2 == role { print $1 }' | grep .; }
 pod_field() { k get pod "$1" --output "jsonpath={$2}"; }
 secret() { k get secret diststore --output "jsonpath={.data$1}"; }
+metrics_token() { secret .metrics-token | base64 -d; }
 pod_ids() { k get pods --selector "$selector" --output 'jsonpath={range .items[*]}{.metadata.uid}{"\n"}{end}'; }
 acknowledged() { k logs produce | grep '^acknowledged '; }
 
@@ -106,6 +111,7 @@ forwarded_port() { sed -n "s/^Forwarding from 127.0.0.1:\([0-9]*\) -> $1$/\1/p" 
 
 # Forwards free ports to the Service, and sets $url and $redis_port.
 start_forwarding() {
+  : >"$work/forward" # otherwise the wait could find the ports of the last call
   kubectl --namespace "$namespace" port-forward service/diststore :8181 :6379 >"$work/forward" 2>&1 &
   forwarder=$!
   wait_for "the forwarded ports" forwarded_port 6379
@@ -119,6 +125,13 @@ stop_forwarding() {
 }
 
 request() { curl --silent --show-error --max-time 30 --header "@$work/authorization" "$@"; }
+
+expect_status() { # STATUS PATH TOKEN
+  local status
+  status=$(curl --silent --show-error --max-time 30 --output /dev/null --write-out '%{http_code}' "$url$2" \
+    --header "Authorization: Bearer $3")
+  [[ $status == "$1" ]] || fail "$2 replied $status instead of $1"
+}
 
 has_more_jobs_than() { (($(acknowledged | wc -l) > $1)); }
 jobs_flow() { wait_for "new jobs" has_more_jobs_than $(($(acknowledged | wc -l) + 20)); }
@@ -160,14 +173,32 @@ step_forward() {
   [[ $(request --fail "$url/v1/cluster") == *'"failoverPossible":true'* ]] || fail "no state for the dashboard"
   [[ $(curl --silent --max-time 30 --output /dev/null --write-out '%{http_code}' "$url/v1/cluster") == 401 ]] ||
     fail "a request without a token was not refused"
-  # The ServiceMonitor's request.
-  curl --silent --show-error --fail --max-time 30 --output /dev/null "$url/metrics" \
-    --header "Authorization: Bearer $(secret .metrics-token | base64 -d)"
+  expect_status 200 /metrics "$(metrics_token)"
+  expect_status 200 /v1/queues/metrics "$(metrics_token)"
+  expect_status 403 /v1/kv/later "$(metrics_token)"
   exec 3<>"/dev/tcp/127.0.0.1/$redis_port"
   printf 'AUTH %s\r\nEXISTS later\r\n' "$(secret .token | base64 -d)" >&3
   reply=$(timeout 30 head -2 <&3 | tr -d '\r' | xargs)
   exec 3>&-
   [[ $reply == '+OK :1' ]] || fail "the Redis port replied: $reply"
+  stop_forwarding
+}
+
+step_configure() {
+  pod_ids >"$work/pods"
+  [[ $(cli config export) == *'Data:MaxBytes=256 MiB'* ]] || fail "the installation did not set the quota"
+  follow_guide Settings >/dev/null
+  k rollout status statefulset/diststore --timeout 10m >/dev/null
+  [[ $(pod_ids) == "$(<"$work/pods")" ]] || fail "a cluster-wide setting restarted pods"
+  created_token=$(k exec diststore-0 -- diststore token create shop --role write)
+  k exec diststore-0 -- diststore token revoke metrics
+}
+
+check_configuration() {
+  [[ $(cli config export) == *'Data:MaxBytes=200 MiB'* ]] || fail "the cluster lacks the changed quota"
+  start_forwarding
+  expect_status 200 /v1/cluster "$created_token"
+  expect_status 401 /metrics "$(metrics_token)"
   stop_forwarding
 }
 
@@ -192,7 +223,7 @@ step_secret() {
   k create secret generic "$nodes_secret" --from-file "$work/own" >/dev/null
   release --set "existingSecret=$nodes_secret"
   start_forwarding
-  curl --silent --show-error --fail --max-time 30 --output /dev/null "$url/v1/cluster" --header "Authorization: Bearer $token"
+  expect_status 200 /v1/cluster "$token"
   stop_forwarding
 }
 
@@ -325,7 +356,7 @@ step_tls() {
     -addext subjectAltName=DNS:diststore,DNS:diststore-gateway 2>/dev/null
   k create secret tls my-certificate --cert "$work/tls.crt" --key "$work/tls.key" >/dev/null
   sed -n 's/^#   //p' "$here/diststore/values.yaml" >"$work/tls.yaml" # the example there
-  release --values "$work/tls.yaml" --set gateways.replicas=1 --wait --timeout 10m
+  release --values "$work/tls.yaml" --set gateways.replicas=1 --wait
   k exec diststore-0 -- diststore check --wait 1m --url https://diststore:8444 --ca-file /tls/tls.crt
   k exec diststore-0 -- diststore check --wait 1m --url https://diststore-gateway:8443 --ca-file /tls/tls.crt
 }
@@ -333,7 +364,8 @@ step_tls() {
 # Runs the commands of the chart's README.md that follow a heading, in this script's namespace.
 follow_guide() { # HEADING
   local commands
-  commands=$(sed -n "/^## $1\$/,/^\`\`\`\$/p" "$here/diststore/README.md" | grep -E '^(helm|kubectl) ')
+  commands=$(sed -n "/^## $1\$/,/^\`\`\`\$/p" "$here/diststore/README.md" | grep -E '^(helm |kubectl |TOKENS=)')
+  commands=${commands//secret diststore/secret $nodes_secret}
   commands=${commands//kubectl /k }
   (cd "$here/../.." && eval "${commands//helm upgrade/helm --namespace $namespace upgrade}")
 }
@@ -344,6 +376,7 @@ step_restore() {
   k delete pod produce >/dev/null
   follow_guide 'Back up'
   cli put after-the-backup 1
+  follow_guide 'Save the tokens'
   FILE=$(k logs job/first-backup) follow_guide Restore
   healthy 3
   if cli get after-the-backup; then fail "the data was not replaced"; fi
@@ -369,6 +402,7 @@ for step in "$@"; do
   echo "== $step (after $SECONDS s)"
   "step_$step"
   healthy 3
+  [[ -z $created_token ]] || check_configuration
   check_jobs
 done
 echo "Passed after $SECONDS s: $*"

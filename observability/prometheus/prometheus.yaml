@@ -12,7 +12,7 @@ scrape_configs:
         labels:
           cluster: main
 
-    # An access token with the role read.
+    # An access token with the role metrics.
     authorization: &token
       credentials_file: /etc/prometheus/diststore-token
 

@@ -25,6 +25,7 @@ internal static class CommandLine
         ("join-file", static shared => new JoinFileCommand(shared)),
         ("join", static shared => new JoinCommand(shared)),
         ("token", static shared => new TokenCommand(shared)),
+        ("config", static shared => new ConfigCommand(shared)),
         ("cluster", static shared => new ShowClusterCommand(shared)),
         ("events", static shared => new EventsCommand(shared)),
         ("check", static shared => new CheckCommand(shared)),

@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -111,6 +112,10 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// <summary>Makes a node the primary of a new timeline.</summary>
     [Alias("ForceElection"), OperatorCall]
     Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss);
+
+    /// <summary>Changes the cluster's access tokens or settings.</summary>
+    [Alias("ChangeConfiguration"), OperatorCall]
+    Task<ConfigurationResult> ChangeConfigurationAsync(ConfigurationChange change);
 
     /// <summary>Returns the latest events of the cluster.</summary>
     [Alias("GetEvents")]

@@ -1,4 +1,5 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -22,7 +23,24 @@ public interface IStatsGrain : IGrainWithStringKey
     /// </summary>
     [Alias("Holds"), ResponseTimeout(CallTimeouts.Limit)]
     Task<EntryHeader?[]> HoldsAsync(string[] keys);
+
+    /// <summary>
+    /// Says whether this node and its gateways use a version of the configuration. A node that lacks it fetches it.
+    /// </summary>
+    [Alias("Confirm"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<Confirmation[]> ConfirmAsync(ConfigurationVersion version);
 }
+
+/// <summary>Says whether a process uses a version of the configuration.</summary>
+/// <param name="Name">The name of the process, for operators.</param>
+/// <param name="GatewayId">The <see cref="GatewayReport.Id"/>; empty for a node.</param>
+/// <param name="HasVersion">True if it has that version or a later one, or has stopped.</param>
+[GenerateSerializer, Immutable, Alias("diststore.confirmation")]
+public sealed record Confirmation(
+    [property: Id(0)] string Name,
+    [property: Id(1)] Guid GatewayId,
+    [property: Id(2)] bool HasVersion
+);
 
 /// <summary>The reply of a node about itself and its gateways.</summary>
 /// <param name="Stats">The requests of this node's own clients.</param>
@@ -48,6 +66,7 @@ public sealed record NodeStats(
 /// <param name="Number">Counts the reports of this process.</param>
 /// <param name="IsLeaving">True if the gateway stops in an orderly way.</param>
 /// <param name="Age">The time since the node received the report.</param>
+/// <param name="Configuration">The version of the configuration that it uses.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayreport")]
 public sealed record GatewayReport(
     [property: Id(0)] Guid Id,
@@ -55,5 +74,6 @@ public sealed record GatewayReport(
     [property: Id(3)] GatewayStatus Status,
     [property: Id(4)] long Number,
     [property: Id(5)] bool IsLeaving = false,
-    [property: Id(2)] TimeSpan Age = default
+    [property: Id(2)] TimeSpan Age = default,
+    [property: Id(6)] ConfigurationVersion Configuration = default
 );

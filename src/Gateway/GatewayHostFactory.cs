@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using Diststore.Contracts;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Nodes;
@@ -30,6 +31,7 @@ internal static class GatewayHostFactory
         settings.ListenForRedis(builder, GetStore);
 
         WebApplication app = builder.Build();
+        settings.LogConfiguration(app.Logger);
         AddGauges(app.Services, settings.Node.Name);
         app.Use(ForwardOperatorToken);
         app.UseDiststore();
@@ -42,12 +44,11 @@ internal static class GatewayHostFactory
         services.AddSingleton(TimeProvider.System);
         services.AddSingleton(GatewayCache.Of(settings, TimeProvider.System));
         settings.AddConnectionGuard(services);
-        services.AddSingleton<OpenGatewayCheck>();
         services.AddSerializer();
         services.AddSingleton<OrleansTransport>();
-        services.AddSingleton(static provider => new NodePool<INodeGrain>(
+        services.AddSingleton(provider => new NodePool<INodeGrain>(
             provider.GetRequiredService<OrleansTransport>(),
-            provider.GetRequiredService<OpenGatewayCheck>().FindRefusal,
+            settings.Configuration.Adopt,
             TimeProvider.System,
             new Random(),
             provider.GetRequiredService<ILogger<NodePool<INodeGrain>>>()
@@ -59,6 +60,7 @@ internal static class GatewayHostFactory
         services.AddSingleton<OperatorCalls>();
         services.AddSingleton<IDiststore>(GetStore);
         services.AddSingleton<INodeAccess>(GetOperatorCalls);
+        services.AddSingleton<IConfigurationChanger>(GetOperatorCalls);
         services.AddSingleton<IClusterEvents>(GetOperatorCalls);
         services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(
             GetOperatorCalls(provider),

@@ -1,6 +1,7 @@
 using Diststore.Contracts;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
@@ -19,7 +20,7 @@ internal sealed partial class OperatorCalls(
     CallLimiters limiters,
     StatsReporter reporter,
     ILogger<OperatorCalls> logger
-) : INodeAccess, IClusterStats, IClusterEvents
+) : INodeAccess, IClusterStats, IClusterEvents, IConfigurationChanger
 {
     private const string NoReplyReason = "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
 
@@ -166,6 +167,13 @@ internal sealed partial class OperatorCalls(
             // The operator's request has already been carried out, so only its event is lost.
             LogNotRecorded(exception.Message);
         }
+    }
+
+    /// <inheritdoc/>
+    public async Task<ConfigurationResult> ChangeAsync(ConfigurationChange change)
+    {
+        var call = await router.SendOnceAsync(Destination.AnyNode, grain => grain.ChangeConfigurationAsync(change));
+        return call.Reply ?? new ConfigurationResult { Doubt = $"{router.NoAnswerReason}; repeat the change later" };
     }
 
     // In the methods below, a node of null means any node.

@@ -30,7 +30,13 @@ internal sealed class OrleansTransport(
     {
         // Building a client takes long enough to delay the caller's other work.
         await Task.Yield();
-        var connection = new SiloConnection(IPEndPoint.Parse(endpoint), Configure, onRetry, time);
+        var connection = new SiloConnection(
+            IPEndPoint.Parse(endpoint),
+            settings.Configuration,
+            Configure,
+            onRetry,
+            time
+        );
         try
         {
             await connection.StartAsync(cancellationToken);

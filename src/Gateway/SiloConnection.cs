@@ -3,6 +3,7 @@ using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model.Protocol;
+using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Configuration;
 
@@ -21,21 +22,25 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
 
     private readonly CancellationTokenSource _lost = new();
     private readonly IHost _host;
+    private readonly ConfigurationCopy _configuration;
     private readonly TimeProvider _time;
     private ConnectionContext? _socket;
     private long _receivedAt;
 
     /// <param name="endpoint">The silo's endpoint for gateways.</param>
+    /// <param name="configuration">Each poll asks for a newer version than this one.</param>
     /// <param name="configure">Adds the settings that all clients share.</param>
     /// <param name="onRetry">Receives the failure of each attempt to connect that is repeated.</param>
     /// <param name="time">The clock.</param>
     public SiloConnection(
         IPEndPoint endpoint,
+        ConfigurationCopy configuration,
         Action<IClientBuilder> configure,
         Action<Exception> onRetry,
         TimeProvider time
     )
     {
+        _configuration = configuration;
         _time = time;
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(settings: null);
         builder.UseOrleansClient(client =>
@@ -86,7 +91,9 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
     }
 
     public Task<MemberList> PollAsync(long knownEpoch, long? knownVersion) =>
-        Grains.GetGrain<IMembersGrain>(primaryKey: 0).PollAsync(knownEpoch, knownVersion);
+        Grains
+            .GetGrain<IMembersGrain>(primaryKey: 0)
+            .PollAsync(knownEpoch, knownVersion, _configuration.Current.Version);
 
     public INodeGrain GetNode(string name) => Grains.GetGrain<INodeGrain>(name);
 

@@ -1,6 +1,7 @@
 using Diststore.Contracts;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;
@@ -22,6 +23,9 @@ internal sealed partial class StatsReporter(
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
+    // A new configuration is reported within this time, because an operator's command waits for that.
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(200);
+
     // Identifies this start of the gateway in its reports.
     private readonly Guid _incarnationId = Guid.NewGuid();
     private long _number;
@@ -33,10 +37,9 @@ internal sealed partial class StatsReporter(
             settings.Url,
             ProductVersion.Text,
             [.. AnsweringLinks.Select(static link => link.Name).Distinct().Order(StringComparer.Ordinal)],
-            settings.HasTokens,
             [.. settings.CurrentWarnings.Append(nodes.Refusal).OfType<string>()],
             IsReady: nodes.NotReadyReason is null,
-            settings.TokensDigest
+            settings.ComparedLimits
         );
 
     private IEnumerable<NodeLink<INodeGrain>> AnsweringLinks =>
@@ -46,10 +49,18 @@ internal sealed partial class StatsReporter(
     /// <exception cref="OperationCanceledException">The gateway is stopping.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
+        ConfigurationVersion reported = default;
+        long reportedAt = time.GetTimestamp();
         while (true)
         {
-            await Task.Delay(Period, time, stopping);
-            await ReportAsync();
+            await Task.Delay(CheckPeriod, time, stopping);
+            ConfigurationVersion current = settings.Configuration.Current.Version;
+            if (current != reported || time.GetElapsedTime(reportedAt) >= Period)
+            {
+                await ReportAsync();
+                reported = current;
+                reportedAt = time.GetTimestamp();
+            }
         }
     }
 
@@ -65,7 +76,10 @@ internal sealed partial class StatsReporter(
     private Task ReportAsync()
     {
         long number = Interlocked.Increment(ref _number);
-        var report = new GatewayReport(_incarnationId, stats.Read(withKeys: true), Status, number, _isLeaving);
+        var report = new GatewayReport(_incarnationId, stats.Read(withKeys: true), Status, number, _isLeaving)
+        {
+            Configuration = settings.Configuration.Current.Version,
+        };
         var links = AnsweringLinks.OrderBy(static link => link.State == LinkState.NotReady);
         return Task.WhenAll(links.Take(_isLeaving ? int.MaxValue : Receivers).Select(SendAsync));
 

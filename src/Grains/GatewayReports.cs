@@ -29,7 +29,7 @@ internal sealed class GatewayReports(TimeProvider time)
     /// <summary>The older reports. They stay until <see cref="Remove"/>.</summary>
     public GatewayReport[] Expired => [.. All.Where(static report => report.Age > Retention)];
 
-    private IEnumerable<GatewayReport> All =>
+    public IEnumerable<GatewayReport> All =>
         _reports.Values.Select(stored => stored.Report with { Age = time.GetElapsedTime(stored.ReceivedAt) });
 
     /// <summary>Stores a report in place of the gateway's earlier one. Returns false if there is no room.</summary>

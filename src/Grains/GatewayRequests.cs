@@ -52,7 +52,8 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     /// <exception cref="ArgumentException">A text is missing, or the report is too large.</exception>
     public static void Check(GatewayStatus status)
     {
-        string?[] texts = [status.Name, status.Url, status.Version, .. status.Nodes, .. status.Warnings];
+        IEnumerable<string> limits = status.Limits?.Keys.Concat(status.Limits.Values) ?? [];
+        string?[] texts = [status.Name, status.Url, status.Version, .. status.Nodes, .. status.Warnings, .. limits];
         bool isTooLarge = texts.Sum(static text => 1 + text?.Length) > MaxStatusCharacters;
         if (texts.Contains(null) || isTooLarge || status.Name.Length > MaxGatewayNameLength)
         {

@@ -1,6 +1,7 @@
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -23,6 +24,7 @@ internal sealed partial class MasterRegistryGrain(
     ITransport transport,
     Node node,
     NodeSettings settings,
+    NodeServices services,
     ClusterMembers members,
     TimeProvider time,
     EventRecorder events,
@@ -42,11 +44,7 @@ internal sealed partial class MasterRegistryGrain(
 
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        var registrySettings = new RegistrySettings(settings.MinInSync, settings.RestartGrace)
-        {
-            ReplyTimeout = settings.ReplyTimeout,
-        };
-        _registry = new MasterRegistry(views, transport, time, new Random(), logger, registrySettings, events);
+        _registry = new MasterRegistry(views, transport, time, new Random(), logger, ReadSettings, events);
 
         // A tick is the registry's periodic check of the masters. The period begins when a tick ends, so ticks never
         // overlap. With Interleave, calls to this grain can run while a tick awaits something.
@@ -77,7 +75,11 @@ internal sealed partial class MasterRegistryGrain(
 
     public Task<MasterView?> ReadAsync() => _registry.ReadAsync();
 
-    public Task<StorageReport> CheckStorageAsync() => _registry.CheckStorageAsync();
+    public async Task<StorageReport> CheckStorageAsync()
+    {
+        StorageReport report = await _registry.CheckStorageAsync();
+        return report with { Configuration = services.Configuration?.Current.Version ?? default };
+    }
 
     public Task<MasterView?> ElectAsync(string? writer) => _registry.ElectAsync(writer);
 
@@ -100,6 +102,12 @@ internal sealed partial class MasterRegistryGrain(
 
     public Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time) =>
         _registry.StartMaintenanceAsync(node, time);
+
+    private RegistrySettings ReadSettings()
+    {
+        IClusterSettings cluster = services.Configuration?.Settings ?? settings;
+        return new RegistrySettings(cluster.MinInSync, cluster.RestartGrace) { ReplyTimeout = settings.ReplyTimeout };
+    }
 
     // Moves the registry if it has chosen another node as its host. The grain must migrate. If it only deactivated, the
     // next call would activate it here again, because other nodes have cached this address.

@@ -1,7 +1,9 @@
 using System.Net;
 using Diststore.Contracts;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
@@ -16,6 +18,7 @@ namespace Diststore.Grains;
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed partial class MembersGrain(
     Node node,
+    NodeServices services,
     IClusterMembershipService membership,
     IMembershipTable table,
     ILocalSiloDetails local,
@@ -35,7 +38,7 @@ internal sealed partial class MembersGrain(
 
     public static GrainType Type { get; } = GrainType.Create(TypeName);
 
-    public async Task<MemberList> PollAsync(long knownEpoch, long? knownVersion)
+    public async Task<MemberList> PollAsync(long knownEpoch, long? knownVersion, ConfigurationVersion configuration)
     {
         ResponderState state = await node.WaitForViewAsync(knownEpoch);
         ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
@@ -52,7 +55,9 @@ internal sealed partial class MembersGrain(
             _readingPorts = ReadPortsAsync();
         }
 
-        return new MemberList(snapshot.Version.Value, _members, state).WithoutKnownMembers(knownVersion);
+        ClusterConfiguration? own = services.Configuration?.Current;
+        ClusterConfiguration? newer = own?.Version.IsNewerThan(configuration) == true ? own : null;
+        return new MemberList(snapshot.Version.Value, _members, state, newer).WithoutKnownMembers(knownVersion);
     }
 
     // Chooses one of two silos that have the same name: an active one if possible.

@@ -2,13 +2,16 @@ using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
 using Diststore.Grains.Events;
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;
@@ -29,6 +32,7 @@ namespace Diststore.Grains;
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
     Node node,
+    NodeServices services,
     GatewayRequests gatewayRequests,
     ClusterMonitor monitor,
     IClusterStats stats,
@@ -120,6 +124,13 @@ internal sealed class NodeGrain(
     {
         GatewayRequests.Check(report.Stats);
         GatewayRequests.Check(report.Status);
+        if (report.Configuration.Generation > services.Configuration?.Current.Version.Generation)
+        {
+            const string Warning =
+                "it has tokens and settings that the cluster has lost, and takes no others; restart it";
+            report = report with { Status = report.Status with { Warnings = [.. report.Status.Warnings, Warning] } };
+        }
+
         return Task.FromResult(monitor.Gateways.TryAdd(report));
     }
 
@@ -137,6 +148,25 @@ internal sealed class NodeGrain(
 
     public Task<RoleResult> MaintainAsync(string node, TimeSpan time) =>
         ServingNode().Access.StartMaintenanceAsync(node, time).AsTask();
+
+    public Task<ConfigurationResult> ChangeConfigurationAsync(ConfigurationChange change)
+    {
+        ThrowIfStopping();
+        var changer = ServiceProvider.GetRequiredService<IConfigurationChanger>();
+        return Task.Run(() => changer.ChangeAsync(change));
+    }
+
+    public Task<Confirmation[]> ConfirmAsync(ConfigurationVersion version)
+    {
+        services.Configuration?.CatchUp(version);
+        bool hasVersion = services.Configuration?.Current.Version.Includes(version) == true;
+        IEnumerable<Confirmation> gateways = monitor.Gateways.All.Select(report => new Confirmation(
+            $"gateway {report.Status.Name}",
+            report.Id,
+            HasVersion: report.IsLeaving || report.Configuration.Includes(version)
+        ));
+        return Task.FromResult<Confirmation[]>([new Confirmation(node.Name, Guid.Empty, hasVersion), .. gateways]);
+    }
 
     public Task<EventList> GetEventsAsync(int limit)
     {

@@ -52,7 +52,7 @@ internal static class StartupBanner
             redisCli += " --tls --cacert \"$CA_FILE\"";
         }
 
-        if (first.HasTokens)
+        if (first.RequiresTokens)
         {
             curl += " -H \"Authorization: Bearer $TOKEN\"";
             redisCli += " -a \"$TOKEN\"";
@@ -60,7 +60,12 @@ internal static class StartupBanner
 
         // The example writes to one node and reads from another. This shows that the nodes share their data.
         SiloSettings nodeToReadFrom = nodes.Count > 1 ? nodes[1] : first;
-        text.AppendLine("Try:");
+        string[] variables =
+        [
+            first.RequiresTokens ? ", with an access token in TOKEN" : "",
+            first.Certificate is null ? "" : ", with the path of the CA's certificate in CA_FILE",
+        ];
+        text.AppendLine($"Try{string.Concat(variables)}:");
         text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
         text.AppendLine($"  {curl} {nodeToReadFrom.Url}/get/hello");
         text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");

@@ -46,7 +46,7 @@ public sealed partial class ServerTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
+        _server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"));
         _client = Client();
     }
 

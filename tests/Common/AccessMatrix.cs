@@ -1,13 +1,10 @@
-using System.Security.Cryptography;
-using System.Text;
-
 namespace Diststore.Tests.Common;
 
 /// <summary>An access token of the matrix.</summary>
 /// <param name="Text">The access token; null for requests without one.</param>
 /// <param name="Role">Its role; null if the server does not know it.</param>
 /// <param name="HasPrefix">Whether it is only for keys that begin with <see cref="AccessMatrix.Prefix"/>.</param>
-internal sealed record AccessToken(string? Text, string? Role, bool HasPrefix = false)
+internal sealed record MatrixToken(string? Text, string? Role, bool HasPrefix = false)
 {
     /// <inheritdoc/>
     public override string ToString() => Text ?? "no token";
@@ -56,10 +53,11 @@ internal static class AccessMatrix
     private const string Form = "Content-Type: application/x-www-form-urlencoded\r\n";
 
     /// <summary>All access tokens, from the weakest to the strongest.</summary>
-    public static IReadOnlyList<AccessToken> Tokens { get; } =
+    public static IReadOnlyList<MatrixToken> Tokens { get; } =
     [
         new(null, null),
         new("unknown", null),
+        new("scraper", "metrics"),
         new("reader-of-some", "read", HasPrefix: true),
         new("reader", "read"),
         new("writer-of-some", "write", HasPrefix: true),
@@ -74,7 +72,7 @@ internal static class AccessMatrix
         new("GET /v1/elements/{key}", "read", "/v1/elements/{k}"),
         new("GET /v1/databases", "read", "/v1/databases", TakesPrefixes: false),
         new("GET /v1/queues", "read", "/v1/queues?prefix={k}"),
-        new("GET /v1/queues/metrics", "read", "/v1/queues/metrics?prefix={k}"),
+        new("GET /v1/queues/metrics", "metrics", "/v1/queues/metrics?prefix={k}"),
         new("GET /get/{key}", "read", "/get/{k}"),
         new("GET /getlocal/{key}", "read", "/getlocal/{k}"),
         new("GET /list", "read", "/list", Shows: Inside),
@@ -91,7 +89,7 @@ internal static class AccessMatrix
         new("GET /v1/cluster", "read", "/v1/cluster"),
         new("GET /v1/access", "read", "/v1/access"),
         new("GET /v1/events", "read", "/v1/events", TakesPrefixes: false),
-        new("GET /metrics", "read", "/metrics"),
+        new("GET /metrics", "metrics", "/metrics"),
         new("GET /v1/activity", "read", "/v1/activity", TakesPrefixes: false),
         new("GET /v1/hot", "read", "/v1/hot?limit=100", TakesPrefixes: false),
         new("PUT /v1/kv/{key}", "write", "/v1/kv/{k}", "v"),
@@ -122,6 +120,8 @@ internal static class AccessMatrix
         new("POST /v1/cluster/step-down", "admin", "/v1/cluster/step-down?node=nobody"),
         new("POST /v1/cluster/maintenance", "admin", "/v1/cluster/maintenance?node=nobody&for=1"),
         new("POST /v1/cluster/force-election", "admin", "/v1/cluster/force-election?node=nobody"),
+        new("GET /v1/cluster/configuration", "admin", "/v1/cluster/configuration"),
+        new("POST /v1/cluster/configuration", "admin", "/v1/cluster/configuration", "{}", Json),
         new("GET /", null, "/", Headers: "Accept: text/html\r\n"),
         new("GET /ui/{key}", null, "/ui/"),
         new("GET /health/live", null, "/health/live"),
@@ -135,7 +135,7 @@ internal static class AccessMatrix
         .. Tokens
             .Where(static token => token.Role is not null)
             .Select(static token =>
-                $"{token.Text} {token.Role} {Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(token.Text!)))}"
+                TestConfiguration.Line(token.Text!, token.Role!, token.Text!)
                 + (token.HasPrefix ? " " + Uri.EscapeDataString(Prefix) : "")
             ),
     ];
@@ -146,7 +146,7 @@ internal static class AccessMatrix
     /// <param name="port">Its port.</param>
     /// <param name="check">Checks method and target, status, headers and body. Returns the problem, or null.</param>
     public static async Task<string?> RunAsync(
-        AccessToken token,
+        MatrixToken token,
         string address,
         int port,
         Func<string, int, string, string, string?>? check = null
@@ -214,9 +214,9 @@ internal static class AccessMatrix
     }
 
     // Returns 0 if the request is allowed.
-    private static int RefusalOf(AccessToken token, AccessCase testCase, bool isOutside)
+    private static int RefusalOf(MatrixToken token, AccessCase testCase, bool isOutside)
     {
-        string[] roles = ["read", "write", "admin"];
+        string[] roles = ["metrics", "read", "write", "admin"];
         if (testCase.Role is null)
         {
             return 0;

@@ -108,7 +108,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         if (services is not null)
         {
             var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), UsesLocalCache: false);
-            builder.ListenForRedis(port, _ => node, allowsFlush: false);
+            builder.ListenForRedis(port, _ => node);
         }
 
         builder.Services.AddSingleton(time);

@@ -1,7 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
-using Diststore.Server.Access;
+using Diststore.Core.Model.Configuration;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Storage;
 using Diststore.Storage.Backups;
@@ -28,18 +29,22 @@ internal static class FileTargets
         }
     }
 
-    /// <summary>A file of access tokens. The tokens survive being written again.</summary>
+    /// <summary>A file of access tokens and cluster-wide settings. Its content survives an export.</summary>
     public static bool ParseTokens(byte[] input)
     {
-        if (TokenLines.Parse(Encoding.UTF8.GetString(input), out List<TokenLine> tokens) is { } problem)
+        ClusterConfiguration parsed;
+        try
         {
-            Assert.NotEmpty(problem);
+            parsed = ClusterConfiguration.Empty.Apply(ConfigurationText.Parse(Encoding.UTF8.GetString(input)));
+        }
+        catch (ConfigurationException exception)
+        {
+            Assert.NotEmpty(exception.Message);
             return false;
         }
 
-        string[] lines = [.. tokens.Select(Line)];
-        Assert.Null(TokenLines.Parse(string.Join('\n', lines), out List<TokenLine> same));
-        Assert.Equal(lines, same.Select(Line));
+        ConfigurationChange exported = ConfigurationText.Parse(ConfigurationText.Format(parsed));
+        Assert.Equal(parsed.ToJson(), ClusterConfiguration.Empty.Apply(exported).ToJson());
         return true;
     }
 
@@ -57,16 +62,5 @@ internal static class FileTargets
             Assert.NotEmpty(exception.Message);
             return false;
         }
-    }
-
-    private static string Line(TokenLine token)
-    {
-        string role = token.Role switch
-        {
-            TokenRole.Read => "read",
-            TokenRole.Write => "write",
-            _ => "admin",
-        };
-        return $"{token.Name} {role} {Convert.ToHexString(token.Hash)} {(token.Prefix is null ? "" : Uri.EscapeDataString(token.Prefix))}";
     }
 }

@@ -134,7 +134,7 @@ internal static class HttpTargets
         }
 
         CheckRange(context);
-        _ = BearerTokens.DigestOf(headers.Authorization);
+        _ = new TokenAuthenticator(requiresTokens: true).Find(headers.Authorization);
         _ = Hosts.FindProblem(context.Request, default);
         _ = RequestBody.ProblemWithHeaders(context.Request);
         _ = ChangeFormat.Of(context.Request);

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using Diststore.Contracts;
 using Diststore.Core.Gateways;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -35,8 +36,7 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
         // So a poll continues inside Report. Xunit's context would also start a thread for each continuation.
         SynchronizationContext.SetSynchronizationContext(null);
         _names = names;
-        var openCheck = new OpenGatewayCheck(settings, NullLogger<OpenGatewayCheck>.Instance);
-        Pool = new NodePool<INodeGrain>(this, openCheck.FindRefusal, Time, new Random(1), NullLogger.Instance);
+        Pool = new NodePool<INodeGrain>(this, settings.Configuration.Adopt, Time, new Random(1), NullLogger.Instance);
         var router = new Router<INodeGrain>(Pool, Time, NullLogger<Router<INodeGrain>>.Instance);
         var limiters = new CallLimiters(Time);
         Store = new ClusterDiststore(Pool, router, limiters, GatewayCache.Of(settings, Time), serializer: null!, Time);
@@ -61,16 +61,21 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
     public IEnumerable<string> Calls => _nodes.Values.SelectMany(static node => node.Calls);
 
     /// <summary>Lets a node reply to its poll, as healthy unless <paramref name="change"/> alters that.</summary>
-    public void Report(string name, Func<ResponderState, ResponderState>? change = null)
+    public void Report(
+        string name,
+        Func<ResponderState, ResponderState>? change = null,
+        ClusterConfiguration? configuration = null
+    )
     {
         var view = new MasterView(1, Guid.Empty, this[_names[0]].Id, Other: null, OtherInSync: false);
-        var state = new ResponderState(this[name].Id, HasStarted: true, null, view, Availability.Joined, []);
+        var state = new ResponderState(this[name].Id, HasStarted: true, null, view, Availability.Joined);
         Member[] members =
         [
             .. _names.Select(node => new Member(node, $"{this[node].Id.IncarnationId}", IsLeaving: false, node)),
         ];
         _connections[name].ReceivedAt = Time.GetTimestamp();
-        _connections[name].Poll.SetResult(new MemberList(++_version, members, change?.Invoke(state) ?? state));
+        var list = new MemberList(++_version, members, change?.Invoke(state) ?? state, configuration);
+        _connections[name].Poll.SetResult(list);
     }
 
     /// <summary>Drops the connection to a node. The membership then lists a new incarnation of it.</summary>

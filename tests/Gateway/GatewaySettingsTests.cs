@@ -80,7 +80,7 @@ public sealed class GatewaySettingsTests
 
         string warning = Assert.Single(Good([.. exposed, "Redis:LocalCachePort=6380"]).Warnings);
 
-        Assert.Contains("Diststore:Security:TokensFile", warning, StringComparison.Ordinal);
+        Assert.Contains("require tokens", warning, StringComparison.Ordinal);
         Assert.Empty(Good([.. exposed, "Redis:Port=6379", "Security:Tokens=a"]).Warnings);
         Assert.Empty(Good(exposed).Warnings);
         Assert.Empty(Good("Redis:Port=6379").Warnings);
@@ -154,47 +154,6 @@ public sealed class GatewaySettingsTests
         ]);
         Assert.Equal(82, settings.Http.Port);
         Assert.StartsWith("Diststore:Security:Tokens on the command line", warning, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public void The_digest_of_the_tokens_ignores_order_comments_and_notation()
-    {
-        string ann = TokenFileFolder.Line("ann", "read", "one");
-        string hash = new('a', 64);
-        Assert.Equal(
-            DigestOf("x,y", ann, $"bob write {hash} b/"),
-            DigestOf("y,x,y", "# a comment", $" bob\twrite  {hash.ToUpperInvariant()} b%2F\r", "", ann)
-        );
-    }
-
-    [Fact]
-    public void The_digest_of_the_tokens_covers_every_field_and_the_setting()
-    {
-        string ann = TokenFileFolder.Line("ann", "read", "one");
-        ulong?[] digests =
-        [
-            DigestOf(null, ann),
-            DigestOf(null, TokenFileFolder.Line("bob", "read", "one")),
-            DigestOf(null, TokenFileFolder.Line("ann", "write", "one")),
-            DigestOf(null, TokenFileFolder.Line("ann", "read", "two")),
-            DigestOf(null, $"{ann} a/"),
-            DigestOf(null, $"{ann} b/"),
-            DigestOf(null, ann, TokenFileFolder.Line("ann", "read", "two")),
-            DigestOf("x", ann),
-            DigestOf("y", ann),
-            Good("Security:Tokens=x").TokensDigest,
-        ];
-        Assert.Distinct(digests);
-        Assert.DoesNotContain(null, digests);
-        Assert.Null(Good().TokensDigest);
-    }
-
-    private static ulong? DigestOf(string? setting, params string[] lines)
-    {
-        using var folder = new TokenFileFolder(lines);
-        string file = $"Security:TokensFile={folder.File}";
-        GatewaySettings settings = setting is null ? Good(file) : Good(file, $"Security:Tokens={setting}");
-        return settings.TokensDigest;
     }
 
     private static (GatewaySettings Settings, IConfiguration Configuration, string? Warning) Read(string[] arguments)

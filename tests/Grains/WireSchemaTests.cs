@@ -8,6 +8,19 @@ namespace Diststore.Grains.Tests;
 /// </summary>
 public sealed class WireSchemaTests
 {
+    // The beginnings of the frozen lines that protocol 3 has dropped. Its nodes refuse those of the frozen release.
+    private static readonly string[] Dropped =
+    [
+        "call inv.GrainRef.diststore.IMembersGrain.Poll(System.Int64, System.Nullable<System.Int64>)",
+        "member diststore.gatewaystatus 4 RequiresToken",
+        "member diststore.gatewaystatus 7 TokensDigest",
+        "member diststore.nodedetails 8 TokensDigest",
+        "member diststore.nodestatus 11 TokensDigest",
+        "member diststore.nodestatus 9 RequiresToken",
+        "member diststore.pingreply 21 RequiresToken",
+        "member diststore.responderstate 5 NodesWithTokens",
+    ];
+
     [Fact]
     public void The_wire_schema_is_the_recorded_one()
     {
@@ -49,7 +62,7 @@ public sealed class WireSchemaTests
 
         string[] frozen = File.ReadAllLines(file);
         Assert.True(frozen.Length > 300, $"only {frozen.Length} lines are frozen");
-        string[] lost = [.. frozen.Except(current)];
+        string[] lost = [.. frozen.Except(current).Where(static line => !Dropped.Contains(line.Split(':')[0]))];
         Assert.True(
             lost.Length == 0,
             "Nodes of an earlier release need these lines. Restore them, and add new ones instead.\n"

@@ -28,7 +28,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         (Gateways, typeof(INodeGrain), "Get FindManyLocally ReadFirst ReadSnapshot Query List ReadChanges CallBroker"),
         (Gateways, typeof(INodeGrain), "Write Delete ExchangeCommandChunk GetGatewayInvalidations"),
         (Gateways, typeof(INodeGrain), "GetStatus GetStats GetHotKeys GetEvents ReportStats"),
-        (Admins, typeof(INodeGrain), "StartBackup Maintain ForceElection Report"),
+        (Admins, typeof(INodeGrain), "StartBackup Maintain ForceElection Report ChangeConfiguration"),
         (Gateways, typeof(INamedNode), "GetLocal PutLocal DeleteLocal GetKeys ReadBackup EndBackup"),
         (Admins, typeof(INamedNode), "StartOwnBackup StepDown"),
         (NodesOnly, typeof(IPrimary), "Write DeletePrefixPage Query ReadSnapshot List ReadChanges CallBroker"),
@@ -38,7 +38,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         (NodesOnly, typeof(IPeer), "Ping Announce Fetch FetchLocal Scrub ReadVersions ReadQuarantinedIndex"),
         (NodesOnly, typeof(INodeApiGrain), "ExchangeChunk"),
         (NodesOnly, typeof(IPeerGrain), "AddEvents ReadEvents"),
-        (NodesOnly, typeof(IStatsGrain), "ReadStats Holds"),
+        (NodesOnly, typeof(IStatsGrain), "ReadStats Holds Confirm"),
         (NodesOnly, typeof(IRegistry), "Read CheckStorage Elect Report RemoveFromInSync AddToInSync HandOver Leave"),
         (NodesOnly, typeof(IRegistry), "ForceElection StartMaintenance"),
     ];

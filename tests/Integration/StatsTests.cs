@@ -142,8 +142,7 @@ public sealed class StatsTests(ITestOutputHelper output)
                 );
     }
 
-    private static GatewayStatus Web =>
-        new("web", "http://web:8080", "1", Nodes: [], RequiresToken: true, Warnings: [], IsReady: true);
+    private static GatewayStatus Web => new("web", "http://web:8080", "1", Nodes: [], Warnings: [], IsReady: true);
 
     private static string Key(int rank) => $"key-{rank:000}";
 }

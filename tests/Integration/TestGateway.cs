@@ -49,7 +49,6 @@ internal sealed class TestGateway : IAsyncDisposable
             ["Diststore:Limits:MaxValueBytes"] = "16MiB", // more than the nodes take by default
             ["Diststore:Http:Port"] = $"{ports[0]}",
             ["Diststore:Redis:Port"] = $"{ports[1]}",
-            ["Diststore:Redis:AllowFlush"] = "true",
         };
         foreach ((string name, string value) in more)
         {
@@ -64,9 +63,6 @@ internal sealed class TestGateway : IAsyncDisposable
         );
         return gateway;
     }
-
-    /// <summary>Sends an access token with all further requests.</summary>
-    public void UseToken(string token) => _http.DefaultRequestHeaders.Authorization = new("Bearer", token);
 
     /// <summary>Makes the gateway send all calls through one node, until the result is disposed.</summary>
     public async Task<IDisposable> UseOnlyAsync(string node)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -9,6 +10,7 @@ using Diststore.Grains;
 using Diststore.Grains.Hosting;
 using Diststore.Redis;
 using Diststore.Silo.Membership;
+using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -28,11 +30,10 @@ namespace Diststore.Integration.Tests;
 internal sealed class TestNodes : IAsyncDisposable
 {
     private readonly DatagramBus _bus = new();
-    private readonly StandaloneCluster _clustering = new(NullLoggerFactory.Instance);
+    private readonly StandaloneCluster _clustering = new(new SiloSettings(), NullLoggerFactory.Instance);
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
     private readonly int _maxValueBytes;
-    private readonly Func<string, ulong?>? _tokensDigestOf;
     private readonly TestCluster _cluster;
 
     private TestNodes(
@@ -40,15 +41,13 @@ internal sealed class TestNodes : IAsyncDisposable
         short count,
         NodeSettings settings,
         Action<ISiloBuilder>? configure,
-        int maxValueBytes,
-        Func<string, ulong?>? tokensDigestOf
+        int maxValueBytes
     )
     {
         Output = output;
         _settings = settings;
         _configure = configure;
         _maxValueBytes = maxValueBytes;
-        _tokensDigestOf = tokensDigestOf;
 
         var builder = new TestClusterBuilder(count) { CreateSiloAsync = CreateSiloAsync };
         builder.Options.ServiceId = builder.Options.ClusterId;
@@ -83,12 +82,11 @@ internal sealed class TestNodes : IAsyncDisposable
         short count = 3,
         NodeSettings? settings = null,
         Action<ISiloBuilder>? configure = null,
-        int maxValueBytes = 4 << 20,
-        Func<string, ulong?>? tokensDigestOf = null
+        int maxValueBytes = 4 << 20
     )
     {
         settings ??= new NodeSettings { Name = "" };
-        var nodes = new TestNodes(output, count, settings, configure, maxValueBytes, tokensDigestOf);
+        var nodes = new TestNodes(output, count, settings, configure, maxValueBytes);
         await nodes._cluster.DeployAsync();
         return nodes;
     }
@@ -151,7 +149,10 @@ internal sealed class TestNodes : IAsyncDisposable
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
         var nodeServices = new NodeServices
         {
-            TokensDigest = () => _tokensDigestOf?.Invoke(name),
+            Configuration = new FakeNodeConfiguration(_settings)
+            {
+                Current = ClusterConfiguration.Empty.With("Redis:AllowFlush=true"),
+            },
             Commands = new CommandEngine(),
             CommandThread = new CommandThread(TimeProvider.System),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),

@@ -2,7 +2,6 @@ using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Geo;
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -132,10 +131,8 @@ public sealed class GeoAndSortTests
     [InlineData(true)]
     public async Task The_database_and_the_prefix_apply_to_patterns_and_destinations(bool usesLocalCache)
     {
-        using var tokens = new TokenFileFolder(TokenFileFolder.Line("shop", "write", "s") + " redis/1/shop/");
-        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
-            options.TokensFile = TokensFile.Open(tokens.File)
-        );
+        string[] tokens = [TestConfiguration.Line("shop", "write", "s") + " redis/1/shop/"];
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options => options.UseTokens(tokens));
         await server.RunElsewhereAsync("MSET shop/a 1 shop/b 2");
         using Wire client = await server.ConnectAsync(usesLocalCache);
         await client.SendAsync("AUTH s", "SELECT 1", "MSET shop/a 4 shop/b 3", "RPUSH shop/l a b");

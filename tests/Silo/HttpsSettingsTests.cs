@@ -27,7 +27,7 @@ public sealed class HttpsSettingsTests : IDisposable
         Assert.Equal([9443, 9444, 9445], nodes.Select(static node => node.Https.Port));
         Assert.Single(nodes.Select(static node => node.Certificate).Distinct());
         Assert.Equal("node-1 https://127.0.0.1:9443", nodes[0].NameAndUrl);
-        Assert.Empty(nodes[0].ToNodeServices().Warnings());
+        Assert.Empty(nodes[0].CurrentWarnings);
     }
 
     [Theory]
@@ -65,7 +65,7 @@ public sealed class HttpsSettingsTests : IDisposable
     public void An_expiring_certificate_is_a_warning_of_the_node()
     {
         _folder.Replace(CertificateFolder.Issue(_authority, -1, 5));
-        string warning = Assert.Single(Assert.Single(Read(null)).ToNodeServices().Warnings());
+        string warning = Assert.Single(Assert.Single(Read(null)).CurrentWarnings);
         Assert.StartsWith("the certificate of Https:CertificateFile expires on", warning, StringComparison.Ordinal);
     }
 

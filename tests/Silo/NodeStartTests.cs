@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net;
 using System.Net.NetworkInformation;
 using Diststore.Server.Hosting;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Hosting;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
@@ -31,7 +32,7 @@ public sealed class NodeStartTests(ITestOutputHelper output)
                 string.Create(CultureInfo.InvariantCulture, $"--Diststore:{name}={port}")
             ),
         ]);
-        var clustering = new LeavingVoters(voters);
+        var clustering = new LeavingVoters(voters, options.Nodes[0]);
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
         logs.ProcessLog.Loggers.AddXUnit(output);
@@ -51,13 +52,19 @@ public sealed class NodeStartTests(ITestOutputHelper output)
     public async Task A_node_is_not_ready_before_its_voter_counts_unless_the_majority_is_lost()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync(hasKey: false);
-        await WithNodeAsync(new UncountedVoter(voters), Ports.Free(3, [IPAddress.Loopback]), [], async nodes =>
-        {
-            Assert.False(nodes.State.IsReady);
-            await voters.StopAsync(1);
-            await voters.StopAsync(2);
-            await Eventually.TrueAsync("the node is ready", () => Task.FromResult(nodes.State.IsReady));
-        });
+        int[] ports = Ports.Free(3, [IPAddress.Loopback]);
+        await WithNodeAsync(
+            node => new UncountedVoter(voters, node),
+            ports,
+            [],
+            async nodes =>
+            {
+                Assert.False(nodes.State.IsReady);
+                await voters.StopAsync(1);
+                await voters.StopAsync(2);
+                await Eventually.TrueAsync("the node is ready", () => Task.FromResult(nodes.State.IsReady));
+            }
+        );
     }
 
     [Theory, Trait("Category", "long")]
@@ -79,22 +86,35 @@ public sealed class NodeStartTests(ITestOutputHelper output)
             $"Https:CertificateFile={files.Certificate.Path}",
             $"Https:KeyFile={files.Key.Path}",
         ];
-        await WithNodeAsync(new StandaloneCluster(NullLoggerFactory.Instance), ports, settings, async _ =>
-        {
-            IPEndPoint[] listening = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners();
-            int[] onLoopback = [.. ports.Where(port => listening.Contains(new IPEndPoint(IPAddress.Loopback, port)))];
-            Assert.Equal(isSet ? [ports[0], ports[3], ports[4]] : [], onLoopback);
+        await WithNodeAsync(
+            node => new StandaloneCluster(node, NullLoggerFactory.Instance),
+            ports,
+            settings,
+            async _ =>
+            {
+                IPEndPoint[] listening = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners();
+                int[] onLoopback =
+                [
+                    .. ports.Where(port => listening.Contains(new IPEndPoint(IPAddress.Loopback, port))),
+                ];
+                Assert.Equal(isSet ? [ports[0], ports[3], ports[4]] : [], onLoopback);
 
-            using var http = new HttpClient();
-            using HttpResponseMessage response = await http.GetAsync(
-                new Uri($"http://{(isSet ? "127.0.0.1" : "127.0.0.2")}:{ports[0]}/v1/kv/key")
-            );
-            Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
-        });
+                using var http = new HttpClient();
+                using HttpResponseMessage response = await http.GetAsync(
+                    new Uri($"http://{(isSet ? "127.0.0.1" : "127.0.0.2")}:{ports[0]}/v1/kv/key")
+                );
+                Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
+            }
+        );
     }
 
     // The first three ports are those for HTTP, for the silo and for gateways.
-    private async Task WithNodeAsync(Clustering clustering, int[] ports, string[] settings, Func<NodeGroup, Task> test)
+    private async Task WithNodeAsync(
+        Func<SiloSettings, Clustering> clusteringOf,
+        int[] ports,
+        string[] settings,
+        Func<NodeGroup, Task> test
+    )
     {
         using var data = new TempDirectory();
         string[] all =
@@ -111,23 +131,27 @@ public sealed class NodeStartTests(ITestOutputHelper output)
         using var console = new ConsoleLog(options.Configuration);
         using var logs = new NodeLogs(options, console);
         logs.ProcessLog.Loggers.AddXUnit(output);
-        await using var nodes = new NodeGroup(options, logs, clustering, console);
+        await using var nodes = new NodeGroup(options, logs, clusteringOf(options.Nodes[0]), console);
         await nodes.StartAsync(CancellationToken.None);
         await test(nodes);
     }
 
-    private sealed class UncountedVoter(VoterGroup voters) : Clustering(voters.Register())
+    private sealed class UncountedVoter(VoterGroup voters, SiloSettings settings) : Clustering(voters.Register())
     {
+        public override ConfigurationStore Configuration { get; } = new StandaloneConfiguration(settings);
+
         public override string VoterProblem => "the voter does not count yet";
 
         public override ValueTask DisposeAsync() => ValueTask.CompletedTask; // the group disposes it
     }
 
     /// <summary>Two of three voters stop as soon as the first node has joined.</summary>
-    private sealed class LeavingVoters(VoterGroup voters) : Clustering(voters.Register())
+    private sealed class LeavingVoters(VoterGroup voters, SiloSettings settings) : Clustering(voters.Register())
     {
         private readonly Clustering _inner = voters.ClusteringOf(0);
         private bool _hasLeft;
+
+        public override ConfigurationStore Configuration { get; } = new StandaloneConfiguration(settings);
 
         public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
         {

@@ -5,6 +5,7 @@ using System.Text.RegularExpressions;
 using System.Xml.Linq;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 
@@ -50,6 +51,7 @@ public sealed class SettingsDocumentTests
     {
         var text = new StringBuilder(
             "// All settings of a node, for --config. Remove the slashes before one to set it.\n"
+                + "// Once a cluster is founded, change its cluster-wide settings with 'diststore config set'.\n"
         );
         text.Append("{\n  \"Diststore\": {\n");
         foreach (IGrouping<string, Setting> section in Node.GroupBy(static setting => setting.Section))
@@ -117,7 +119,7 @@ public sealed class SettingsDocumentTests
 
         public RangeAttribute? Range => Property.GetCustomAttribute<RangeAttribute>();
 
-        public string Purpose => Comment("summary")!;
+        public string Purpose => (IsClusterWide ? "Cluster-wide. " : "") + Comment("summary");
 
         public string Takes => Comment("value") ?? (IsFlag ? "true or false" : $"{Range!.Minimum} to {Range.Maximum}");
 
@@ -131,6 +133,8 @@ public sealed class SettingsDocumentTests
                 _ when IsFlag => Text.ToLowerInvariant(),
                 _ => Text,
             };
+
+        private bool IsClusterWide => ClusterSettings.Default.Values.ContainsKey(Name);
 
         private bool IsFlag => Property.PropertyType == typeof(bool);
 

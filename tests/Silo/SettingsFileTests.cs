@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using Diststore.Core.Replication;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 
@@ -94,18 +95,18 @@ public sealed class SettingsFileTests : IDisposable
         NodeSettings actual = node.ToNodeSettings();
         NodeSettings expected = actual with
         {
-            DataMaxBytes = 20L << 30,
             LocalMaxBytes = 32 << 20,
             WhoHasTimeout = TimeSpan.FromMilliseconds(50),
-            MinInSync = 2,
-            TombstoneRetention = TimeSpan.FromHours(36),
-            RestartGrace = TimeSpan.FromMinutes(5),
-            IdempotencyRetention = TimeSpan.FromHours(1),
             ReplyTimeout = TimeSpan.FromSeconds(0.5),
             LocalCacheMaxBytes = 128 << 20,
             MaxStaleness = TimeSpan.FromSeconds(2),
         };
         Assert.Equal(expected, actual);
+        var cluster = new ClusterSettings(node.Local.Settings);
+        Assert.Equal((20L << 30, 2), (cluster.DataMaxBytes, cluster.MinInSync));
+        Assert.Equal(TimeSpan.FromHours(36), cluster.TombstoneRetention);
+        Assert.Equal(TimeSpan.FromMinutes(5), cluster.RestartGrace);
+        Assert.Equal(TimeSpan.FromHours(1), cluster.IdempotencyRetention);
         var http = new ServerOptions();
         node.ApplyTo(http);
         Assert.Equal((1 << 20, 500), (http.MaxValueBytes, http.MaxConnections));

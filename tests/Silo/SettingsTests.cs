@@ -2,6 +2,7 @@ using System.Net;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Replication;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
@@ -49,7 +50,7 @@ public sealed class SettingsTests
             (Path.GetFullPath("/var/x"), 2L << 30, 8L << 20),
             (node.DataPath, node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes)
         );
-        Assert.Equal(2L << 30, node.ToNodeSettings().DataMaxBytes);
+        Assert.Equal(2L << 30, new ClusterSettings(node.Local.Settings).DataMaxBytes);
     }
 
     [Fact]
@@ -116,10 +117,8 @@ public sealed class SettingsTests
     public void Only_the_databases_from_1_to_15_can_be_caches(string refused)
     {
         (string, string) quota = ("Data:MaxBytes", "1 GiB");
-        Assert.Equal(
-            [1, 15],
-            Read(quota, ("Redis:EvictableDatabases", "1, 15")).Single().ToNodeSettings().EvictableDatabases
-        );
+        SiloSettings node = Read(quota, ("Redis:EvictableDatabases", "1, 15")).Single();
+        Assert.Equal([1, 15], new ClusterSettings(node.Local.Settings).EvictableDatabases);
         Assert.Throws<ConfigurationException>(() => Read(quota, ("Redis:EvictableDatabases", refused)));
     }
 
@@ -216,7 +215,6 @@ public sealed class SettingsTests
     [InlineData("Cluster:Join", "a,b,c d", "1, 3 or 5 nodes")]
     [InlineData("Data:Path", "", "a directory")]
     [InlineData("Data:MaxBytes", "-1", "a size")]
-    [InlineData("Redis:EvictableDatabases", "1", "needs Data:MaxBytes")]
     [InlineData("Data:CacheBytes", "1 KiB", "between 1 MiB and 1024 GiB")]
     [InlineData("Multicast:Group", "10.1.1.1", "multicast address")]
     [InlineData("Multicast:Enabled", "yes", "is invalid. It takes true or false.")]
@@ -280,7 +278,8 @@ public sealed class SettingsTests
         IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(Configuration(("Security:TokensFile", file)), 2);
         var http = new ServerOptions();
         nodes[1].ApplyTo(http);
-        Assert.Equal(file, http.TokensFile?.Path);
+        Assert.True(http.Configuration.RequiresTokens);
+        Assert.Equal("ann", Assert.Single(nodes[1].Local.Tokens).Name);
 
         File.Delete(file);
         string gone = Assert.Throws<ConfigurationException>(() => Read(("Security:TokensFile", file))).Message;
@@ -318,6 +317,12 @@ public sealed class SettingsTests
             Version = read.Version,
             LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
             ClusterKeys = read.ClusterKeys,
+            ComparedLimits = read.ComparedLimits,
+            MinInSync = ClusterSettings.Default.MinInSync,
+            DataMaxBytes = ClusterSettings.Default.DataMaxBytes,
+            RestartGrace = ClusterSettings.Default.RestartGrace,
+            TombstoneRetention = ClusterSettings.Default.TombstoneRetention,
+            IdempotencyRetention = ClusterSettings.Default.IdempotencyRetention,
         };
         Assert.Equal(expected, read);
     }

@@ -23,7 +23,7 @@ public sealed class VoterFormatTests
     public async Task A_stored_state_is_read_and_written_again_byte_for_byte()
     {
         using var path = new TempDirectory();
-        File.Copy(Example("format-1.txt"), path["voter.0"]);
+        File.Copy(Example("format-2.txt"), path["voter.0"]);
         using (VoterFolder folder = VoterFolder.Open(path.Path))
         {
             VoterState state = folder.Saved!;
@@ -114,7 +114,7 @@ public sealed class VoterFormatTests
     private static async Task RecordFolderAsync(string path)
     {
         Directory.CreateDirectory(path);
-        File.Copy(Example("format-1.txt"), Path.Combine(path, "voter.0"));
+        File.Copy(Example("format-2.txt"), Path.Combine(path, "voter.0"));
         using VoterFolder folder = VoterFolder.Open(path);
         MetadataValue value = folder.Saved!.Value!;
         value = value with
@@ -126,12 +126,14 @@ public sealed class VoterFormatTests
         await folder.SaveAsync(folder.Saved with { WriteCount = 9 });
     }
 
-    // Reads JSON and writes it again. A later release may add properties.
+    // Reads JSON and writes it again. A later release may add properties, and writes its own format.
     private static void AssertNothingIsLost(string stored, Type type)
     {
         object? read = JsonSerializer.Deserialize(stored, type, VoterJson.Default);
         JsonNode? written = JsonSerializer.SerializeToNode(read, type, VoterJson.Default);
-        Assert.Empty(ValuesOf(JsonNode.Parse(stored)).Except(ValuesOf(written)));
+        JsonObject expected = JsonNode.Parse(stored)!.AsObject();
+        expected.Remove("format");
+        Assert.Empty(ValuesOf(expected).Except(ValuesOf(written)));
 
         static IEnumerable<string> ValuesOf(JsonNode? node) =>
             node switch

@@ -47,7 +47,8 @@ internal sealed class VoterGroup : IAsyncDisposable
     public MetadataClient Register(int number = 0) => _voters[number]!.Metadata;
 
     /// <summary>What a node with one of the voters uses. The group disposes it.</summary>
-    public Clustering ClusteringOf(int number) => new VotersCluster(_voters[number]!, SettingsOf(number));
+    public Clustering ClusteringOf(int number) =>
+        new VotersCluster(_voters[number]!, SettingsOf(number), NullLoggerFactory.Instance);
 
     /// <summary>Who answers, as one of the voters sees it.</summary>
     public VoterReport ReportOf(int number) => _voters[number]!.Report;

@@ -96,6 +96,8 @@ internal static class MutationSearch
             "LossNotCompared" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
             "ScrubTrustsUnverified" => () => new SimCluster(seed).RunCorruptingDisks(both: true),
             "ScrubKeepsWrongStore" => () => new SimCluster(seed).RunCorruptingDisks(both: false),
+            "MinInSyncNotUpdated" or "QuotaNotUpdated" => () =>
+                new SimCluster(seed, new SimOptions { ChangesSettings = true }).RunSettingChanges(faults),
             "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(faults),
             "PagePurgedAsRecord" or "RoleNotCheckedAfterThread" or "FailedPartNotUndone" => () =>
                 new SimCluster(seed).RunCollections(faults),

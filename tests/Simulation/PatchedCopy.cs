@@ -23,6 +23,7 @@ public sealed class PatchedCopy : IAsyncLifetime
         "src/Core",
         "src/Redis",
         "src/Server",
+        "src/Storage/Files/DurableFiles.cs", // the client compiles it too
         "tests/Simulation",
         "tests/Common",
     ];

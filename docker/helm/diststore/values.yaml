@@ -13,6 +13,7 @@ existingSecret: ""
 
 # Settings of docs/reference/settings.md, such as {"Data:MaxBytes": "4GiB"}.
 # Unless you set it here, the quota Data:MaxBytes is a quarter of storage.size.
+# A cluster-wide setting changes without a restart. If you remove one here, the cluster keeps its value.
 settings: {}
 # Further environment variables, as in a container's spec.
 env: []

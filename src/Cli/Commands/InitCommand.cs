@@ -66,6 +66,14 @@ internal sealed class InitCommand : SetupCommand
             await ExplainAccessAsync(folder, settings);
         }
 
+        await Terminal.Error.WriteLineAsync(
+            $"""
+            The admin token is in {folder.AdminTokenPath}. When all nodes run, give each program its own password:
+              diststore token create NAME --role write{folder.Option}
+            Nothing makes backups yet. Create a private folder for them, and let cron run this every day:
+              diststore backup /var/backups/diststore/ --keep 7{folder.Option}
+            """
+        );
         return await StartAsync(parsed, settings, cancellationToken);
     }
 

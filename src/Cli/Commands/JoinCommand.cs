@@ -13,10 +13,13 @@ internal sealed class JoinCommand : SetupCommand
         HelpName = "FILE",
     };
 
+    private readonly Option<bool> _fullNode = new("--full-node")
+    {
+        Description = "Let a machine that is not among the listed addresses become a node that can be a master.",
+    };
     private readonly Option<bool> _update = new("--update")
     {
-        Description =
-            "On a machine that has joined: replace its access tokens, its admin token, its CA and its addresses.",
+        Description = "On a machine that has joined: replace its admin token, its CA and its addresses.",
     };
 
     public JoinCommand(SharedOptions shared)
@@ -29,7 +32,7 @@ internal sealed class JoinCommand : SetupCommand
             "diststore join --update -"
         )
     {
-        AddParameters(_file, _update);
+        AddParameters(_file, _fullNode, _update);
     }
 
     /// <inheritdoc/>
@@ -53,6 +56,7 @@ internal sealed class JoinCommand : SetupCommand
             {
                 settings = Machine.NewSettings(parsed, file, folder);
                 RequireOtherFounder(settings);
+                RequireIntendedRole(settings, isFullNodeAllowed: parsed.GetValue(_fullNode));
                 await setup.CreateAsync(settings, file, cancellationToken);
             }
             else
@@ -71,13 +75,31 @@ internal sealed class JoinCommand : SetupCommand
                 if (changes.Count > 0)
                 {
                     Terminal.Report(
-                        "this machine keeps its tokens, CA and addresses; --update takes those of the file"
+                        "this machine keeps its admin token, CA and addresses; --update takes those of the file"
                     );
                 }
             }
         }
 
         return await StartAsync(parsed, settings, cancellationToken);
+    }
+
+    // Otherwise a forgotten --gateway would give a web server all data and all secrets.
+    private static void RequireIntendedRole(ServerSettings settings, bool isFullNodeAllowed)
+    {
+        if (settings.Role == MachineRole.Node && !settings.Join.Contains(settings.Address) && !isFullNodeAllowed)
+        {
+            throw new UsageException(
+                $"{settings.Address} is not among the listed addresses, but this file would make it a possible master, "
+                    + "with the cluster key and the admin token. Nothing was changed. For a machine that runs your "
+                    + "programs, use 'diststore join-file --gateway'. For a further node, add --full-node to join"
+            );
+        }
+
+        if (settings.Role != MachineRole.Node && isFullNodeAllowed)
+        {
+            throw new UsageException("--full-node needs the output of join-file without --gateway and --cache-only");
+        }
     }
 
     // The only voter would begin an empty cluster with the key of the real one, which may have grown since.

@@ -89,7 +89,6 @@ internal sealed class JoinFileCommand : CliCommand
             MachineRole.Node,
             settings.Join,
             SettingsFolder.ReadText(folder.KeyPath).Trim(),
-            SettingsFolder.ReadText(folder.TokensPath),
             SharedOptions.ReadSecret(folder.AdminTokenPath),
             settings.PortOf("Redis:Port", JoinFile.DefaultRedisPort),
             settings.PortOf("Redis:LocalCachePort", JoinFile.DefaultRedisLocalCachePort)

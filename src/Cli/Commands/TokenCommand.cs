@@ -2,15 +2,19 @@ using System.CommandLine;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
+using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Changes this machine's file of access tokens, and prints the command that spreads the change.</summary>
-internal sealed class TokenCommand : CliCommand
+/// <summary>Shows and changes the cluster's access tokens.</summary>
+internal sealed class TokenCommand : ConfigurationCommand
 {
-    private const int MaxNameLength = 64;
-
-    private readonly Argument<string> _action = new("action") { Description = "What to do." };
+    private readonly Argument<string> _action = new("action")
+    {
+        Description =
+            "What to do. recover is for root on a node: it needs no token, and creates an admin token, "
+            + "which replaces the one on this machine. An open cluster then requires tokens.",
+    };
 
     private readonly Argument<string?> _name = new("name")
     {
@@ -26,6 +30,7 @@ internal sealed class TokenCommand : CliCommand
         Description = "With create, for read and write: allow only the keys that begin with this prefix.",
         HelpName = "PREFIX",
     };
+    private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
     public TokenCommand(SharedOptions shared)
         : base(
@@ -35,75 +40,85 @@ internal sealed class TokenCommand : CliCommand
             "diststore token create shop --role write",
             "diststore token create reports --role read --prefix orders/",
             "diststore token list",
-            "diststore token revoke shop"
+            "diststore token revoke shop",
+            "diststore token recover"
         )
     {
-        _action.AcceptOnlyFromAmong("create", "list", "revoke");
-        _role.AcceptOnlyFromAmong("read", "write", "admin");
-        AddParameters(_action, _name, _role, _prefix);
+        _action.AcceptOnlyFromAmong("create", "list", "revoke", "recover");
+        _role.AcceptOnlyFromAmong("metrics", "read", "write", "admin");
+        AddParameters(_action, _name, _role, _prefix, _config);
     }
 
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        SettingsFolder folder = Shared.FolderOf(parsed);
-        ServerSettings settings = folder.ReadSettingsOfNode();
-        using IDisposable locked = folder.Lock();
-        await new Daemon(Terminal).ValidateAsync(settings.Path, cancellationToken);
-        var list = new TokenList(SettingsFolder.ReadText(folder.TokensPath));
         string? prefix = parsed.GetValue(_prefix);
-        switch (parsed.GetValue(_action), parsed.GetValue(_name), parsed.GetValue(_role))
+        string? config = parsed.GetValue(_config);
+        return (parsed.GetValue(_action), parsed.GetValue(_name), parsed.GetValue(_role), prefix, config) switch
         {
-            case ("list", null, null) when prefix is null:
-                return await ListAsync(parsed, list);
-            case ("create", { } name, { } role):
-                string token = await CreateAsync(folder, list, name, role, prefix);
-                await PrintAsync(parsed, new NewTokenOutput(name, role, token), token);
-                await Terminal.Text.FlushAsync(cancellationToken);
-                await ReportSpreadingAsync("Keep this token now, because only its hash is stored.", folder, settings);
-                return ExitCode.Success;
-            case ("revoke", { } name, null) when prefix is null:
-                ListedToken revoked = FindRevocable(folder, list, name);
-                await folder.ReplaceAsync(folder.TokensPath, list.Remove(revoked).Text);
-                await ReportSpreadingAsync(
-                    $"The token {revoked} is revoked on this machine only. "
-                        + "Replace stored join files, because they still have it.",
-                    folder,
-                    settings
-                );
-                return ExitCode.Success;
-            default:
-                throw new UsageException("token takes 'create NAME --role read|write|admin', 'list' or 'revoke NAME'");
-        }
+            ("create", { } name, { } role, _, null) => await CreateAsync(parsed, name, role, cancellationToken),
+            ("list", null, null, null, null) => await ListAsync(parsed, cancellationToken),
+            ("revoke", { } name, null, null, null) => await RevokeAsync(parsed, name, cancellationToken),
+            ("recover", null, null, null, _) => await RecoverAsync(parsed, config, cancellationToken),
+            _ => throw new UsageException(
+                "token takes 'create NAME --role ROLE', 'list', 'revoke NAME' or 'recover [--config FILE]'"
+            ),
+        };
     }
 
-    // Stores the hash of a new token, and returns the token.
-    private static async Task<string> CreateAsync(
-        SettingsFolder folder,
-        TokenList list,
+    private async Task<int> CreateAsync(
+        ParseResult parsed,
         string name,
         string role,
-        string? prefix
+        CancellationToken cancellationToken
     )
     {
-        if (name.Length is 0 or > MaxNameLength || name.ContainsAnyExceptInRange('!', '~') || name[0] == '#')
+        ConfigurationResponse before = await ReadAsync(parsed, cancellationToken);
+        string secret = JoinFile.NewSecret();
+        var token = new NewTokenBody(name, role, JoinFile.HashOf(secret), parsed.GetValue(_prefix));
+        var result = await ChangeAsync(parsed, new ConfigurationRequest(Create: token), cancellationToken);
+
+        string note = "Keep this token now, because only its hash is stored.";
+        string[] namesakes = [.. before.Tokens.Where(other => other.Name == name).Select(static other => other.Id)];
+        if (namesakes.Length > 0)
         {
-            throw new UsageException($"a name has 1 to {MaxNameLength} visible ASCII characters, and no # in front");
+            note += $" The name {name} exists already, and these ids stay valid: {string.Join(", ", namesakes)}.";
         }
 
-        if (prefix is not null && (prefix.Length == 0 || role == "admin"))
-        {
-            throw new UsageException("--prefix must not be empty, and is only for the roles read and write");
-        }
-
-        string token = JoinFile.NewSecret();
-        await folder.ReplaceAsync(folder.TokensPath, list.Add(name, role, token, prefix).Text);
-        return token;
+        await PrintTokenAsync(parsed, new NewTokenOutput(name, role, secret), note);
+        return ReportUnconfirmed(result);
     }
 
-    private static ListedToken FindRevocable(SettingsFolder folder, TokenList list, string nameOrId)
+    private async Task<int> RevokeAsync(ParseResult parsed, string nameOrId, CancellationToken cancellationToken)
     {
-        ListedToken[] found = [.. list.Tokens.Where(token => token.Name == nameOrId || token.Id == nameOrId)];
+        string id = FindId(await ReadAsync(parsed, cancellationToken), nameOrId);
+        SettingsFolder folder = Shared.FolderOf(parsed);
+        if (id == folder.AdminTokenId)
+        {
+            throw new UsageException(
+                $"this is the token in {folder.AdminTokenPath}, which commands and upgrades need. "
+                    + "First replace it with 'diststore token recover'"
+            );
+        }
+
+        var result = await ChangeAsync(parsed, new ConfigurationRequest(Revoke: id), cancellationToken);
+        await PrintAsync(
+            parsed,
+            result,
+            string.Join('\n', result.Changes.DefaultIfEmpty($"the token {id} is revoked"))
+        );
+        return ReportUnconfirmed(result, askAgain: $"run: diststore token revoke {id}");
+    }
+
+    // The id of a revoked token is allowed, so that an operator can wait for the confirmations again.
+    private static string FindId(ConfigurationResponse configuration, string nameOrId)
+    {
+        if (configuration.Revoked.Contains(nameOrId) || configuration.Tokens.Any(token => token.Id == nameOrId))
+        {
+            return nameOrId;
+        }
+
+        TokenBody[] found = Array.FindAll(configuration.Tokens, token => token.Name == nameOrId);
         if (found.Length == 0)
         {
             // The error leaves out the name, because an operator may have given the token itself.
@@ -115,68 +130,59 @@ internal sealed class TokenCommand : CliCommand
 
         if (found.Length > 1)
         {
-            throw new UsageException($"name one of these tokens by its id: {string.Join(", ", found.AsEnumerable())}");
+            IEnumerable<string> choices = found.Select(static token => $"{token.Id} ({token.Role})");
+            throw new UsageException($"name one of these tokens by its id, oldest first: {string.Join(", ", choices)}");
         }
 
-        if (found[0].Hash == TokenList.HashOf(SharedOptions.ReadSecret(folder.AdminTokenPath)!))
-        {
-            throw new UsageException(
-                $"this is the token in {folder.AdminTokenPath}, which commands and upgrades need. "
-                    + "First create another admin token, and put it into that file"
-            );
-        }
-
-        return found[0];
+        return found[0].Id;
     }
 
-    private async Task<int> ListAsync(ParseResult parsed, TokenList list)
+    // Runs diststored, because only that program has the cluster key.
+    private async Task<int> RecoverAsync(ParseResult parsed, string? config, CancellationToken cancellationToken)
     {
-        ListedToken[] tokens = list.Tokens;
+        SettingsFolder folder = Shared.FolderOf(parsed);
+        bool keepsAdminToken = config is null && folder.ReadSettings()?.Role == MachineRole.Node;
+        using IDisposable? locked = keepsAdminToken ? folder.Lock() : null;
+        string secret = JoinFile.NewSecret();
+        string[] arguments = ["--add-admin", JoinFile.HashOf(secret), .. Daemon.SettingsArguments(config, folder)];
+        string note = await new Daemon(Terminal).RunAsync(arguments, cancellationToken);
+        if (keepsAdminToken)
+        {
+            await folder.ReplaceAdminTokenAsync(secret);
+            note = $"This token is also in {folder.AdminTokenPath}. {note}";
+        }
+
+        await PrintTokenAsync(parsed, new NewTokenOutput("admin", "admin", secret), note);
+        return ExitCode.Success;
+    }
+
+    private async Task<int> ListAsync(ParseResult parsed, CancellationToken cancellationToken)
+    {
+        TokenBody[] tokens = (await ReadAsync(parsed, cancellationToken)).Tokens;
         int width = tokens.Select(static token => token.Name.Length).Append("NAME".Length).Max();
         if (OutputOf(parsed) == OutputKind.Table)
         {
-            await Terminal.Text.WriteLineAsync($"{"NAME".PadRight(width)}  ROLE   ID        PREFIX");
+            await Terminal.Text.WriteLineAsync($"{"NAME".PadRight(width)}  ROLE     ID        PREFIX");
         }
 
-        foreach (ListedToken token in tokens)
+        foreach (TokenBody token in tokens)
         {
+            string prefix = token.Prefix is null ? "" : EscapedText.Of(token.Prefix);
             await PrintAsync(
                 parsed,
-                new TokenOutput(token.Name, token.Role, token.Id, token.Prefix),
-                $"{token.Name}\t{token.Role}\t{token.Id}\t{token.Prefix}",
-                $"{token.Name.PadRight(width)}  {token.Role, -5}  {token.Id}  {token.Prefix}".TrimEnd()
+                token,
+                $"{token.Name}\t{token.Role}\t{token.Id}\t{prefix}",
+                $"{token.Name.PadRight(width)}  {token.Role, -7}  {token.Id}  {prefix}".TrimEnd()
             );
         }
 
         return ExitCode.Success;
     }
 
-    private async Task ReportSpreadingAsync(string firstSentence, SettingsFolder folder, ServerSettings settings)
+    private async Task PrintTokenAsync(ParseResult parsed, NewTokenOutput token, string note)
     {
-        await Terminal.Error.WriteLineAsync(firstSentence);
-        if (settings.Address == ServerSettings.Loopback)
-        {
-            return;
-        }
-
-        string Spread(string role, string host) =>
-            $"diststore join-file{role}{folder.Option} | ssh {host} diststore join --update{folder.Option} -";
-
-        await Terminal.Error.WriteLineAsync(
-            "Machines that join later get this change by themselves. For those that have joined already, run:"
-        );
-        foreach (string host in settings.OtherHosts)
-        {
-            await Terminal.Error.WriteLineAsync($"  {Spread("", host)}");
-        }
-
-        await Terminal.Error.WriteLineAsync(
-            $"""
-            For each further node, gateway and cache-only node, put its host into one of these:
-              {Spread("", "NODE")}
-              {Spread(" --gateway", "GATEWAY")}
-              {Spread(" --cache-only", "CACHE-ONLY")}
-            """
-        );
+        await PrintAsync(parsed, token, token.Token);
+        await Terminal.Text.FlushAsync();
+        await Terminal.Error.WriteLineAsync(note);
     }
 }

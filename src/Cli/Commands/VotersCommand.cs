@@ -56,6 +56,14 @@ internal sealed class VotersCommand : CliCommand
             ["--voters", string.Join(' ', request), .. settings],
             cancellationToken
         );
+        if (request is ["new"])
+        {
+            Terminal.Report(
+                "the tokens and settings now come from the disks of the listed nodes, so recent revocations may be "
+                    + "lost; check 'diststore token list' and 'diststore config'"
+            );
+        }
+
         ListedVoter[] voters = CliJson.Parse<VoterList>(output).Voters;
         bool isJson = OutputOf(parsed) == OutputKind.Json;
         await Terminal.Text.WriteLineAsync(isJson ? output : string.Join('\n', voters.Select(Line)));

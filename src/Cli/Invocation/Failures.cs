@@ -32,7 +32,8 @@ internal static class Failures
             DiststoreException { Problem: DiststoreProblem.Unauthorized } => new(
                 ExitCode.Refused,
                 "the cluster requires a valid access token; check --token-file or DISTSTORE_TOKEN_FILE, "
-                    + "or run this as root on a node, without --url and DISTSTORE_URL"
+                    + "or run this as root on a node, without --url and DISTSTORE_URL; "
+                    + "if that node's admin token was revoked, run: diststore token recover"
             ),
             // The server's reason is enough. The address and the number of attempts do not matter here.
             DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),

@@ -24,8 +24,6 @@ internal sealed record IncrementOutput(string Key, long Number, string? Version)
 
 internal sealed record NewTokenOutput(string Name, string Role, string Token);
 
-internal sealed record TokenOutput(string Name, string Role, string Id, string? Prefix);
-
 // In a dry run, Copied and Skipped are the numbers that an import would have. Different is null without a comparison.
 // Deleted is null except in a dry run with --replace.
 internal sealed record RedisImportOutput(long Copied, long Skipped, long? Different, long? Deleted = null);

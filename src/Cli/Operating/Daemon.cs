@@ -75,10 +75,7 @@ internal sealed class Daemon(Terminal terminal)
     public Task<string> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken) =>
         _program.RunAsync(arguments, cancellationToken);
 
-    /// <summary>
-    /// Throws if a node would refuse its settings or its tokens. A running node ignores an invalid file of tokens, so a
-    /// change of that file would have no effect.
-    /// </summary>
+    /// <summary>Throws if a node would refuse its settings.</summary>
     public Task ValidateAsync(string config, CancellationToken cancellationToken) =>
         RunAsync(["--config", config, "--where"], cancellationToken);
 

@@ -40,6 +40,6 @@ internal static class SettingsAdvice
 
         string finding = policy is null ? "does not tell its maxmemory-policy" : $"has maxmemory-policy {policy}";
         return $"the source {finding}; the target evicts keys only if you set Data:MaxBytes and "
-            + "Redis:EvictableDatabases on all nodes. Give a cache one of the databases 1 to 15 for itself";
+            + "Redis:EvictableDatabases with diststore config. Give a cache one of the databases 1 to 15 for itself";
     }
 }

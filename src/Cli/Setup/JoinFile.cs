@@ -29,7 +29,6 @@ internal enum MachineRole
 /// <param name="Role">The role of the machine that joins.</param>
 /// <param name="Join">The IPv4 addresses of <c>Cluster:Join</c>.</param>
 /// <param name="ClusterKey">The cluster key, or for a gateway the key that is derived from it.</param>
-/// <param name="Tokens">The text of the file of access tokens.</param>
 /// <param name="AdminToken">An access token with the role admin; null unless the role is that of a node.</param>
 /// <param name="RedisPort">The setting <c>Redis:Port</c>.</param>
 /// <param name="RedisLocalCachePort">The setting <c>Redis:LocalCachePort</c>.</param>
@@ -37,21 +36,19 @@ internal sealed record JoinFile(
     MachineRole Role,
     string[] Join,
     string ClusterKey,
-    string Tokens,
     string? AdminToken,
     int RedisPort,
     int RedisLocalCachePort
 )
 {
-    /// <summary>The maximum length of the file. Most of it is for the tokens, which have at most 200 KiB.</summary>
+    /// <summary>The maximum length of the file. Most of it is for the certificates of CAs.</summary>
     public const int MaxBytes = 1024 * 1024;
 
     public const int DefaultRedisPort = 6379;
     public const int DefaultRedisLocalCachePort = 6380;
 
     private const int FirstMulticastByte = 224;
-    private const int CurrentVersion = 2;
-    private const int VersionWithoutTls = 1;
+    private const int CurrentVersion = 3;
     private const int SecretLength = 43; // 256 bits
     private const string SecretCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
@@ -60,11 +57,9 @@ internal sealed record JoinFile(
     public int Version { get; init; }
 
     /// <summary>The cluster's CA, or null. It has its key only if the role is that of a node.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] // keeps the checksums of version 1 valid
     public CertificateAuthority? Authority { get; init; }
 
     /// <summary>True if clients on other machines need TLS.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool RequiresTls { get; init; }
 
     /// <summary>
@@ -75,14 +70,11 @@ internal sealed record JoinFile(
     /// <summary>Returns the file of a new cluster, with new secrets.</summary>
     public static JoinFile ForNewCluster(string[] addresses, bool usesTls = true)
     {
-        string adminToken = NewSecret();
-        string tokens = TokenList.Empty.Add(name: "admin", role: "admin", adminToken, prefix: null).Text;
         return new JoinFile(
             MachineRole.Node,
             addresses,
-            NewSecret(),
-            tokens,
-            adminToken,
+            ClusterKey: NewSecret(),
+            AdminToken: NewSecret(),
             DefaultRedisPort,
             DefaultRedisLocalCachePort
         )
@@ -94,6 +86,9 @@ internal sealed record JoinFile(
 
     /// <summary>Returns a random key or token that needs no escaping in a URL or a shell.</summary>
     public static string NewSecret() => RandomNumberGenerator.GetString(SecretCharacters, SecretLength);
+
+    /// <summary>Returns the SHA-256 of a text, such as an access token, in hex digits.</summary>
+    public static string HashOf(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
     /// <summary>Returns whether a text is the IPv4 address of a machine in its usual form, with four numbers.</summary>
     public static bool IsAddress(string text) =>
@@ -144,16 +139,16 @@ internal sealed record JoinFile(
         try
         {
             int version = CliJson.Parse<JoinFileVersion>(text).Version;
-            if (version is not (VersionWithoutTls or CurrentVersion))
+            if (version != CurrentVersion)
             {
                 throw new UsageException(
-                    $"the join file has the version {version}, but this release reads only up to {CurrentVersion}. "
-                        + "Install the release that the cluster runs"
+                    $"the join file has the version {version}, but this release reads only {CurrentVersion}. "
+                        + "Install the release that the cluster runs, and get a new file with 'diststore join-file'"
                 );
             }
 
             JoinFile file = CliJson.Parse<JoinFile>(text);
-            if (file.Checksum == file.WithChecksum(version).Checksum && IsValidList(file.Join))
+            if (file.Checksum == file.WithChecksum().Checksum && IsValidList(file.Join))
             {
                 return file;
             }
@@ -168,16 +163,15 @@ internal sealed record JoinFile(
     }
 
     /// <summary>Returns the file as one line of JSON.</summary>
-    public string ToLine() => CliJson.Line(WithChecksum(CurrentVersion));
+    public string ToLine() => CliJson.Line(WithChecksum());
 
     /// <summary>Leaves out the secrets, which a record would print.</summary>
     public override string ToString() => nameof(JoinFile);
 
-    private JoinFile WithChecksum(int version)
+    private JoinFile WithChecksum()
     {
-        JoinFile bare = this with { Version = version, Checksum = null };
-        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(CliJson.Line(bare)));
-        return bare with { Checksum = Convert.ToHexStringLower(hash) };
+        JoinFile bare = this with { Version = CurrentVersion, Checksum = null };
+        return bare with { Checksum = HashOf(CliJson.Line(bare)) };
     }
 }
 

@@ -75,7 +75,7 @@ internal sealed class ListedNodes
         result switch
         {
             Answers => "answers",
-            Refused => $"refused: it has not joined or started yet, or a firewall rejects the TCP port {port}",
+            Refused => $"has not joined or started yet, or a firewall rejects the TCP port {port}",
             OtherKey => "has another cluster key",
             OtherProtocol => "runs a release with another protocol",
             _ => $"silent: the machine is off, or a firewall blocks the TCP port {port}",

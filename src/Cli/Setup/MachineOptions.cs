@@ -126,10 +126,15 @@ internal sealed class MachineOptions
             ["Security"] = new JsonObject
             {
                 ["ClusterKeyFile"] = folder.KeyPath,
-                ["TokensFile"] = folder.TokensPath,
+                ["RequireTokens"] = true,
                 ["PlainClients"] = requiresTls ? "Loopback" : "Anywhere",
             },
         };
+        if (file.AdminToken is not null)
+        {
+            sections["Security"]!["TokensFile"] = folder.TokensPath;
+        }
+
         if (!isGateway)
         {
             sections["Data"] = new JsonObject { ["Path"] = folder.DataPath };

@@ -11,10 +11,12 @@ namespace Diststore.Cli.Setup;
 /// </summary>
 internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
 {
-    /// <summary>Returns the advice for a machine that has the key of another cluster.</summary>
-    public static string HowToStartOver(ServerSettings settings)
+    /// <summary>Returns the advice for a machine that has the wrong role, or the key of another cluster.</summary>
+    public string HowToStartOver(ServerSettings settings)
     {
-        string advice = $"To start over on this machine, stop {settings.Program}, and delete {settings.Path}";
+        string advice =
+            $"To start over on this machine, stop {settings.Program}, and delete {settings.Path}, "
+            + $"{folder.CaPath} and all files in {folder.SecretsPath}";
         if (settings.IsGateway)
         {
             return advice;
@@ -48,7 +50,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
 
         await folder.ReplaceAsync(folder.KeyPath, file.ClusterKey);
-        await WriteTokensAsync(file);
+        await folder.ReplaceAdminTokenAsync(file.AdminToken);
         await WriteAuthorityAsync(file.Authority);
         if (!folder.HasOperatorsCertificate)
         {
@@ -127,16 +129,12 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
     /// <summary>Returns the changes that <see cref="UpdateAsync"/> would make, as lines for the operator.</summary>
     public List<string> DescribeUpdate(ServerSettings settings, JoinFile file)
     {
-        ListedToken[] before = new TokenList(SettingsFolder.ReadOrNull(folder.TokensPath) ?? "").Tokens;
-        ListedToken[] after = new TokenList(file.Tokens).Tokens;
         List<string> changes =
         [
-            .. after.Except(before).Select(static token => $"added the token {token}"),
-            .. before.Except(after).Select(static token => $"removed the token {token}"),
             .. file.Join.Except(settings.Join).Select(static address => $"added the address {address}"),
             .. settings.Join.Except(file.Join).Select(static address => $"removed the address {address}"),
         ];
-        if (file.AdminToken is not null && file.AdminToken != SettingsFolder.ReadOrNull(folder.AdminTokenPath))
+        if (HasOtherAdminToken(file))
         {
             changes.Add("replaced the admin token");
         }
@@ -149,7 +147,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         return changes;
     }
 
-    /// <summary>Replaces the tokens, the admin token, the CA and the addresses with those of a join file.</summary>
+    /// <summary>Replaces the admin token, the CA and the addresses with those of a join file.</summary>
     public async Task UpdateAsync(ServerSettings settings, JoinFile file, CancellationToken cancellationToken)
     {
         if (!settings.Join.SequenceEqual(file.Join))
@@ -157,7 +155,11 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             await ReplaceAsync(settings, settings.With("Cluster:Join", string.Join(',', file.Join)), cancellationToken);
         }
 
-        await WriteTokensAsync(file);
+        if (HasOtherAdminToken(file))
+        {
+            await folder.ReplaceAdminTokenAsync(file.AdminToken);
+        }
+
         if (file.Authority is not null)
         {
             await WriteAuthorityAsync(file.Authority);
@@ -207,11 +209,8 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
     }
 
-    private async Task WriteTokensAsync(JoinFile file)
-    {
-        await folder.ReplaceAsync(folder.TokensPath, file.Tokens);
-        await folder.ReplaceAsync(folder.AdminTokenPath, file.AdminToken);
-    }
+    private bool HasOtherAdminToken(JoinFile file) =>
+        file.AdminToken is not null && file.AdminToken != SettingsFolder.ReadOrNull(folder.AdminTokenPath);
 
     private async Task WriteAuthorityAsync(CertificateAuthority? authority)
     {

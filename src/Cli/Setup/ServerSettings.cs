@@ -62,6 +62,14 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
         get
         {
             bool isWildcard = Address is "0.0.0.0" or "::";
+            bool hasTokens = Text["Security:TokensFile"] is not null || Text["Security:Tokens"] is not null;
+            bool mayLeaveLoopback =
+                hasTokens || Has("Security:RequireTokens", "true") || Has("Security:AllowInsecure", "true");
+            if (!mayLeaveLoopback && !IsLoopback(Address))
+            {
+                return Loopback;
+            }
+
             return isWildcard || !AcceptsClientsAt(Address, withTls: HasCertificate) ? Loopback : Address;
         }
     }

@@ -52,7 +52,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
             throw new CommandFailedException(
                 ExitCode.Refused,
                 $"this machine has another cluster key than {string.Join(" and ", others)}. Decide which cluster you "
-                    + $"want to keep. {MachineSetup.HowToStartOver(settings)}"
+                    + $"want to keep. {new MachineSetup(terminal, folder).HowToStartOver(settings)}"
             );
         }
 

@@ -12,6 +12,7 @@ internal sealed class SettingsFolder(string? path)
 {
     public const string PackagedPath = "/etc/diststore";
 
+    private const int TokenIdLength = 8;
     private const int MaxFileBytes = 1024 * 1024;
     private const UnixFileMode ForOwner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode ForAll = ForOwner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
@@ -28,6 +29,12 @@ internal sealed class SettingsFolder(string? path)
     public string TokensPath => Path.Combine(SecretsPath, "tokens");
 
     public string AdminTokenPath => Path.Combine(SecretsPath, "admin-token");
+
+    /// <summary>The id of this machine's admin token; null if this user sees no such token.</summary>
+    public string? AdminTokenId =>
+        SharedOptions.ReadSecret(IfExists(AdminTokenPath)) is { } token
+            ? JoinFile.HashOf(token)[..TokenIdLength]
+            : null;
 
     /// <summary>The CAs that the commands trust. All users can read this file.</summary>
     public string CaPath => Path.Combine(_path, "ca.pem");
@@ -52,7 +59,7 @@ internal sealed class SettingsFolder(string? path)
         Directory.Exists(DataPath)
         && Directory.EnumerateFileSystemEntries(DataPath).Any(static entry => Path.GetFileName(entry) != "lost+found");
 
-    private string SecretsPath => Path.Combine(_path, "secrets");
+    public string SecretsPath => Path.Combine(_path, "secrets");
 
     /// <summary>Returns a path as one word of a shell.</summary>
     public static string Quote(string word) =>
@@ -117,10 +124,21 @@ internal sealed class SettingsFolder(string? path)
     }
 
     /// <summary>Throws if the server reads other files than those that the commands change.</summary>
-    public void RequireSecretsHere(ServerSettings settings)
+    public void RequireSecretsHere(ServerSettings settings) => settings.Require("Security:ClusterKeyFile", KeyPath);
+
+    /// <summary>
+    /// Replaces this machine's admin token, and the file with which its node could found the cluster. Otherwise the
+    /// former token would return if all nodes lost their data. Deletes both if the token is null.
+    /// </summary>
+    public async Task ReplaceAdminTokenAsync(string? token)
     {
-        settings.Require("Security:ClusterKeyFile", KeyPath);
-        settings.Require("Security:TokensFile", TokensPath);
+        // A node without Cluster:Join applies that file at each start, and would lose the other tokens in it.
+        if (ReadSettings() is not { Join: [] })
+        {
+            await ReplaceAsync(TokensPath, token is null ? null : $"admin admin {JoinFile.HashOf(token)}");
+        }
+
+        await ReplaceAsync(AdminTokenPath, token);
     }
 
     /// <summary>

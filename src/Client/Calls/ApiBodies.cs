@@ -118,3 +118,25 @@ internal sealed record EntryBody(
 }
 
 internal sealed record ElementsResponse(string Version, long Length, JsonElement[] Elements);
+
+internal sealed record ConfigurationResponse(SettingBody[] Settings, TokenBody[] Tokens, string[] Revoked, string File);
+
+internal sealed record SettingBody(string Name, string Value, bool IsDefault);
+
+internal sealed record TokenBody(string Name, string Role, string Id, string? Prefix);
+
+// Has exactly one of Set, Create, Revoke and Apply.
+internal sealed record ConfigurationRequest(
+    NewValueBody? Set = null,
+    NewTokenBody? Create = null,
+    string? Revoke = null,
+    string? Apply = null,
+    string? Keep = null,
+    bool AllowEviction = false
+);
+
+internal sealed record NewValueBody(string Name, string Value);
+
+internal sealed record NewTokenBody(string Name, string Role, string Sha256, string? Prefix);
+
+internal sealed record ConfigurationChangeResponse(string[] Changes, bool MayRevoke, string[] Unconfirmed);

@@ -15,6 +15,9 @@ namespace Diststore.Client;
     RespectRequiredConstructorParameters = true
 )]
 [JsonSerializable(typeof(ClusterState))]
+[JsonSerializable(typeof(ConfigurationRequest))]
+[JsonSerializable(typeof(ConfigurationResponse))]
+[JsonSerializable(typeof(ConfigurationChangeResponse))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
 [JsonSerializable(typeof(ElementsResponse))]

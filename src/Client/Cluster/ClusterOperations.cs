@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 
 namespace Diststore.Client;
 
@@ -106,6 +107,38 @@ public sealed class ClusterOperations
         string target = string.Create(CultureInfo.InvariantCulture, $"/v1/events?limit={limit}");
         var call = new Call("events", HttpMethod.Get, target, RetryCondition.Always);
         return _runner.RunJsonAsync(call, ApiJson.Default.EventsResponse, ParseEvents, cancellationToken);
+    }
+
+    /// <summary>Returns the access tokens and the cluster-wide settings, for the command-line program.</summary>
+    internal Task<ConfigurationResponse> GetConfigurationAsync(CancellationToken cancellationToken)
+    {
+        var call = new Call("configuration", HttpMethod.Get, $"{Path}/configuration", RetryCondition.Always);
+        return _runner.RunJsonAsync(
+            call,
+            ApiJson.Default.ConfigurationResponse,
+            static (body, _) => body,
+            cancellationToken
+        );
+    }
+
+    /// <summary>Changes access tokens or cluster-wide settings, for the command-line program.</summary>
+    internal Task<ConfigurationChangeResponse> ConfigureAsync(
+        ConfigurationRequest request,
+        CancellationToken cancellationToken
+    )
+    {
+        byte[] json = JsonSerializer.SerializeToUtf8Bytes(request, ApiJson.Default.ConfigurationRequest);
+        var call = new Call("configure", HttpMethod.Post, $"{Path}/configuration", RetryCondition.IfNothingDone)
+        {
+            Content = () => ApiJson.Content(json),
+            IsLongRunning = true,
+        };
+        return _runner.RunJsonAsync(
+            call,
+            ApiJson.Default.ConfigurationChangeResponse,
+            static (body, _) => body,
+            cancellationToken
+        );
     }
 
     private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellationToken)

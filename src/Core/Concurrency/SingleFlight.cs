@@ -5,7 +5,7 @@ namespace Diststore.Core.Concurrency;
 /// when the running one has ended. A call runs on the scheduler of the caller that started it, and needs its own
 /// timeout, because this class never cancels a call. Thread-safe.
 /// </summary>
-internal class SingleFlight<TKey, T>
+public class SingleFlight<TKey, T>
     where TKey : notnull
 {
     private readonly Dictionary<TKey, Calls> _calls = []; // guarded by itself
@@ -83,7 +83,7 @@ internal class SingleFlight<TKey, T>
 }
 
 /// <summary>Shares the calls of one operation. It needs no key, so it uses the empty tuple.</summary>
-internal sealed class SingleFlight<T>(Func<Task<T>> call) : SingleFlight<ValueTuple, T>
+public sealed class SingleFlight<T>(Func<Task<T>> call) : SingleFlight<ValueTuple, T>
 {
     /// <summary>Joins the running call, or starts one.</summary>
     public Task<T> JoinAsync() => JoinAsync(key: default, call, out _);

@@ -20,8 +20,6 @@ internal sealed class KnownMembers(Random random)
 
     public int Count => _byIncarnation.Count;
 
-    public bool AnyRequiresToken => _byIncarnation.Values.Any(static member => member.RequiresToken);
-
     /// <summary>
     /// Takes a new reply, and the last replies of the other nodes that answer now. Older replies do not count, because
     /// versions and epochs begin anew if a new cluster replaces this one.
@@ -34,13 +32,12 @@ internal sealed class KnownMembers(Random random)
         _version = newest.Version;
         _byIncarnation = newest.Members.ToDictionary(static member => member.Incarnation, FindOrCreate);
 
-        // Not every node knows these facts of another node, and they do not change during an incarnation.
+        // Not every node knows the endpoint of another node, and it does not change during an incarnation.
         foreach (Member member in reply.Members)
         {
             if (_byIncarnation.TryGetValue(member.Incarnation, out KnownMember? known))
             {
                 known.Endpoint ??= member.Endpoint;
-                known.RequiresToken |= reply.Responder.NodesWithTokens.Contains(member.Name);
             }
         }
 
@@ -78,7 +75,5 @@ internal sealed class KnownMembers(Random random)
         public required int Rank { get; init; }
 
         public string? Endpoint { get; set; }
-
-        public bool RequiresToken { get; set; }
     }
 }

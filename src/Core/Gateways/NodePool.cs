@@ -1,4 +1,5 @@
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Microsoft.Extensions.Logging;
@@ -11,15 +12,15 @@ namespace Diststore.Core.Gateways;
 /// Thread-safe.
 /// </summary>
 /// <param name="transport">Connects to nodes.</param>
-/// <param name="findRefusal">
-/// Takes whether a node requires access tokens, and returns <see cref="Refusal"/>. One call at a time.
+/// <param name="adopt">
+/// Takes a newer configuration from a node, and returns <see cref="Refusal"/>. One call at a time.
 /// </param>
 /// <param name="time">The clock.</param>
 /// <param name="random">Chooses the nodes.</param>
 /// <param name="logger">The log.</param>
 internal sealed partial class NodePool<TNode>(
     IGatewayTransport<TNode> transport,
-    Func<bool, string?> findRefusal,
+    Func<ClusterConfiguration, string?> adopt,
     TimeProvider time,
     Random random,
     ILogger logger
@@ -354,15 +355,20 @@ internal sealed partial class NodePool<TNode>(
             }
 
             // This comes before the link can be used. Otherwise an open gateway would serve data for a moment.
+            if (list.Configuration is { } configuration)
+            {
+                string? former = _refusal;
+                _refusal = adopt(configuration);
+                if (_refusal is { } refusal && refusal != former)
+                {
+                    LogRefusing(refusal);
+                }
+            }
+
             if (list.Responder.HasStarted)
             {
                 var others = _links.Where(other => other != link && other.State < LinkState.Silent);
                 _members.Update(list, others.Select(static other => other.List).OfType<MemberList>());
-
-                // A link can be usable for a moment although its node is no longer a member.
-                var replies = _links.Select(other => other == link ? list : other.List);
-                bool hasLinkWithTokens = replies.Any(static reply => reply?.Responder.NodesWithTokens.Length > 0);
-                _refusal = findRefusal(_members.AnyRequiresToken || hasLinkWithTokens);
                 _hasFoundCluster = true;
             }
 
@@ -405,6 +411,9 @@ internal sealed partial class NodePool<TNode>(
             }
         }
     }
+
+    [LoggerMessage(2051, LogLevel.Error, "All clients are refused: {Reason}.")]
+    private partial void LogRefusing(string reason);
 
     [LoggerMessage(2002, LogLevel.Warning, "Lost the connection to the cluster. Trying again: {Endpoints}.")]
     private partial void LogLost(string endpoints);

@@ -66,9 +66,8 @@ public enum WhoHasMode
 /// <param name="Epoch">The highest epoch that it has seen.</param>
 /// <param name="Url">The URL of its HTTP API.</param>
 /// <param name="Version">The version of its software.</param>
-/// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
 /// <param name="WhoHas">The way in which it asks for keys; <see langword="null"/> if that is unknown.</param>
-/// <param name="TokensDigest">The digest of its access tokens, for <see cref="TokenComparison"/>.</param>
+/// <param name="Limits">Its limits that must equal those of other processes, by the name of their setting.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
 public sealed record NodeStatus(
     [property: Id(0)] string Name,
@@ -80,9 +79,8 @@ public sealed record NodeStatus(
     [property: Id(6)] long Epoch,
     [property: Id(7)] string? Url = null,
     [property: Id(8)] string? Version = null,
-    [property: Id(9)] bool RequiresToken = false,
     [property: Id(10)] WhoHasMode? WhoHas = null,
-    [property: Id(11)] ulong? TokensDigest = null
+    [property: Id(12)] Dictionary<string, string>? Limits = null
 );
 
 /// <summary>
@@ -135,35 +133,19 @@ public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] D
 /// <param name="Url">The URL of its HTTP API.</param>
 /// <param name="Version">The version of its software.</param>
 /// <param name="Nodes">The names of the nodes that it is connected to, and that answer.</param>
-/// <param name="RequiresToken">True if it requires an access token from clients.</param>
 /// <param name="Warnings">Its problems that operators should act on.</param>
 /// <param name="IsReady">True if it can serve requests.</param>
-/// <param name="TokensDigest">The digest of its access tokens, for <see cref="TokenComparison"/>.</param>
+/// <param name="Limits">Its limits that must equal those of other processes, by the name of their setting.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewaystatus")]
 public sealed record GatewayStatus(
     [property: Id(0)] string Name,
     [property: Id(1)] string Url,
     [property: Id(2)] string Version,
     [property: Id(3)] string[] Nodes,
-    [property: Id(4)] bool RequiresToken,
     [property: Id(5)] string[] Warnings,
     [property: Id(6)] bool IsReady,
-    [property: Id(7)] ulong? TokensDigest = null
-)
-{
-    /// <summary>Returns its own warnings, and one if it is more open than the nodes. Each names the gateway.</summary>
-    public IEnumerable<string> FindWarnings(IEnumerable<NodeStatus> nodes)
-    {
-        List<string> warnings = [.. Warnings];
-        string[] withTokens = [.. nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
-        if (!RequiresToken && withTokens.Length > 0)
-        {
-            warnings.Add($"it requires no access token, but these nodes do: {string.Join(", ", withTokens)}");
-        }
-
-        return warnings.Select(warning => $"gateway {Name}: {warning}");
-    }
-}
+    [property: Id(8)] Dictionary<string, string>? Limits = null
+);
 
 /// <summary>One voter's report on all voters.</summary>
 /// <param name="Number">

@@ -226,6 +226,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>The newest view that this node knows. Any thread.</summary>
     public MasterView? KnownView => _roleManager.Views.Newest;
 
+    /// <inheritdoc cref="ClusterObserver.LastReplies"/>
+    public IReadOnlyList<PingReply> LastReplies => _observer.LastReplies;
+
     /// <summary>The node's role. Any thread.</summary>
     public NodeRole Role => _roleManager.Role;
 

@@ -157,10 +157,10 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
             context.State.LiveBytes
         );
         AddGauge("diststore.store.limit", "By", "The quota of the store. Not reported without a quota.", () =>
-            context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : null
+            context.ClusterSettings.DataMaxBytes > 0 ? context.ClusterSettings.DataMaxBytes : null
         );
         AddGauge("diststore.store.evictable.databases", "{database}", "Databases that are used as a cache.", () =>
-            context.Settings.EvictableDatabases.Count
+            context.ClusterSettings.EvictableDatabases.Count
         );
         AddGauge("diststore.cache.entries", "{entry}", "Entries in the local cache.", () =>
             roleManager.LocalCache.Count

@@ -24,7 +24,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
         {
             // With a retention below MaxCleanupPeriod, the cleanup runs more often. Otherwise tombstones would stay
             // much longer than the retention.
-            TimeSpan retention = context.Settings.TombstoneRetention;
+            TimeSpan retention = context.ClusterSettings.TombstoneRetention;
             await context.Delay(retention < MaxCleanupPeriod ? retention : MaxCleanupPeriod);
             cache.DropExpired();
             await CollectTombstonesAsync();
@@ -52,7 +52,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
     /// </summary>
     public async Task CollectTombstonesAsync()
     {
-        DateTimeOffset deletedBefore = context.UtcNow - context.Settings.TombstoneRetention;
+        DateTimeOffset deletedBefore = context.UtcNow - context.ClusterSettings.TombstoneRetention;
         await RemoveInStepsAsync(() =>
             context.Store.CollectTombstonesAsync(deletedBefore, LearnerNeedsTombstonesAfter)
         );

@@ -19,6 +19,9 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
 
     private volatile string? _lastAnsweredAddress;
 
+    /// <summary>Raised with each result of <see cref="GetAsync"/>. Handlers must not block.</summary>
+    public event Action<MetadataValue>? ValueRead;
+
     /// <summary>The timeouts.</summary>
     public VoterTimeouts Timeouts { get; init; } = VoterTimeouts.Default;
 
@@ -41,13 +44,13 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
                 calls.Add(CallAsync(address, static voter => voter.GetAsync()));
                 if (await WaitForSuccessAsync(calls, HedgeDelay) is { } answeredCall)
                 {
-                    return await answeredCall;
+                    return OnRead(await answeredCall);
                 }
             }
 
             if (await WaitForSuccessAsync(calls, Timeouts.Attempt) is { } lateCall)
             {
-                return await lateCall;
+                return OnRead(await lateCall);
             }
 
             if (time.GetElapsedTime(began) > Timeouts.Retries)
@@ -144,6 +147,12 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
             await report.IgnoreFailure();
             return report.IsCompletedSuccessfully;
         }
+    }
+
+    private MetadataValue OnRead(MetadataValue value)
+    {
+        ValueRead?.Invoke(value);
+        return value;
     }
 
     private IEnumerable<string> OrderAddresses() =>

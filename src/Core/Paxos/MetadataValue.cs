@@ -10,6 +10,9 @@ public enum DocumentKind
 
     /// <summary>The masters' view.</summary>
     View = 1,
+
+    /// <summary>The access tokens and the cluster-wide settings.</summary>
+    Configuration = 2,
 }
 
 /// <summary>A document of the cluster metadata.</summary>
@@ -21,8 +24,8 @@ public sealed record MetadataDocument(
 )
 {
     /// <summary>
-    /// The maximum size of the content, in bytes. With this limit, both documents together fit into a call and into a
-    /// voter's file.
+    /// The maximum size of the content, in bytes. With this limit, the membership, the view and the much smaller other
+    /// documents fit into a call and into a voter's file.
     /// </summary>
     public const int MaxBytes = 1 << 20;
 
@@ -44,12 +47,29 @@ public sealed record MetadataValue(
     [property: JsonPropertyName("view")] MetadataDocument View
 )
 {
+    /// <summary>The access tokens and the cluster-wide settings; null if they were never stored.</summary>
+    [JsonPropertyName("configuration")]
+    public MetadataDocument? Configuration { get; init; }
+
     /// <summary>Returns a document.</summary>
-    public MetadataDocument Get(DocumentKind kind) => kind == DocumentKind.View ? View : Membership;
+    public MetadataDocument Get(DocumentKind kind) =>
+        kind switch
+        {
+            DocumentKind.Membership => Membership,
+            DocumentKind.View => View,
+            DocumentKind.Configuration => Configuration ?? MetadataDocument.None,
+            _ => throw new ArgumentOutOfRangeException(nameof(kind)),
+        };
 
     /// <summary>Returns a value with one document replaced.</summary>
     public MetadataValue With(DocumentKind kind, MetadataDocument document) =>
-        kind == DocumentKind.View ? this with { View = document } : this with { Membership = document };
+        kind switch
+        {
+            DocumentKind.Membership => this with { Membership = document },
+            DocumentKind.View => this with { View = document },
+            DocumentKind.Configuration => this with { Configuration = document },
+            _ => throw new ArgumentOutOfRangeException(nameof(kind)),
+        };
 }
 
 /// <summary>
@@ -83,7 +103,7 @@ public sealed record DocumentChange(
 {
     internal override MetadataValue? Apply(MetadataValue value)
     {
-        if (Content.Length > MetadataDocument.MaxBytes)
+        if (Content.Length > MetadataDocument.MaxBytes || !Enum.IsDefined(Kind))
         {
             return null;
         }

@@ -45,8 +45,11 @@ public sealed record VoterState(
     [property: JsonPropertyName("writeCounts")] IReadOnlyDictionary<Guid, long>? WriteCounts = null
 )
 {
-    /// <summary>The only format that this version reads and writes.</summary>
-    public const int CurrentFormat = 1;
+    /// <summary>The format that this version writes.</summary>
+    public const int CurrentFormat = 2;
+
+    /// <summary>The oldest format that this version reads. It has only the membership and the view.</summary>
+    public const int OldestFormat = 1;
 
     /// <summary>
     /// The format of the JSON. It must rise if a name or a meaning changes. Otherwise a stored value would silently be

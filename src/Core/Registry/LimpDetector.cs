@@ -8,7 +8,7 @@ namespace Diststore.Core.Registry;
 /// trip of a plain ping, plus the time of the node's last fsync. The result is only reported to operators, because a
 /// replacement leaves writes on one disk during the copy. Registry scheduler only.
 /// </summary>
-internal sealed class LimpDetector(MasterRegistryLog log, RegistrySettings settings)
+internal sealed class LimpDetector(MasterRegistryLog log, Func<RegistrySettings> settings)
 {
     /// <summary>The number of rounds of which the median is taken.</summary>
     public const int WindowRounds = 20;
@@ -113,7 +113,7 @@ internal sealed class LimpDetector(MasterRegistryLog log, RegistrySettings setti
         if (!isReported)
         {
             EndReport("the other master is slower now");
-            log.Limps(slower.Name, limping.Describe(view, settings.MinInSync));
+            log.Limps(slower.Name, limping.Describe(view, settings().MinInSync));
         }
 
         Limping = limping;

@@ -30,7 +30,7 @@ public sealed class MasterRegistry : IRegistry
     private readonly TimeProvider _time;
     private readonly Random _random;
     private readonly MasterRegistryLog _log;
-    private readonly RegistrySettings _settings;
+    private readonly Func<RegistrySettings> _settings;
     private readonly LimpDetector _limps;
     private readonly SingleFlight<StoredView> _reads;
     private readonly SingleFlight<MasterView?> _rounds;
@@ -59,7 +59,7 @@ public sealed class MasterRegistry : IRegistry
     /// <param name="time">The clock.</param>
     /// <param name="random">The source of timeline ids and cluster identities.</param>
     /// <param name="log">The log.</param>
-    /// <param name="settings">The registry's settings; the defaults if <see langword="null"/>.</param>
+    /// <param name="settings">Returns the current settings; the defaults if <see langword="null"/>.</param>
     /// <param name="events">Records the registry's events; optional.</param>
     public MasterRegistry(
         IViewStorage storage,
@@ -67,7 +67,7 @@ public sealed class MasterRegistry : IRegistry
         TimeProvider time,
         Random random,
         ILogger<MasterRegistry> log,
-        RegistrySettings? settings = null,
+        Func<RegistrySettings>? settings = null,
         EventRecorder? events = null
     )
     {
@@ -76,8 +76,8 @@ public sealed class MasterRegistry : IRegistry
         _random = random;
         _log = new MasterRegistryLog(log, events ?? EventRecorder.None);
         _storage = new CheckedViewStorage(storage, () => _detector.Committed, time, _log);
-        _settings = settings ?? new RegistrySettings();
-        _timeouts = new FailureTimeouts(_settings.ReplyTimeout);
+        _settings = settings ?? (static () => new RegistrySettings());
+        _timeouts = new FailureTimeouts(_settings().ReplyTimeout);
         _limps = new LimpDetector(_log, _settings);
         _startedAt = time.GetTimestamp();
         _reads = new SingleFlight<StoredView>(storage.ReadAsync);
@@ -237,7 +237,7 @@ public sealed class MasterRegistry : IRegistry
 
         FailureDetector detector = _detector.WithReplies(replies, _transport.Members, Now);
         RestartGrace? grace = stops
-            ? FailoverPolicy.CreateRestartGraceIfPossible(view, master, detector, _settings)
+            ? FailoverPolicy.CreateRestartGraceIfPossible(view, master, detector, _settings())
             : null;
         if (grace is null)
         {
@@ -395,11 +395,11 @@ public sealed class MasterRegistry : IRegistry
     private async Task<ViewChange?> DecideAsync(MasterView view, LostMaster? lost)
     {
         IReadOnlyDictionary<string, PingReply> replies = _detector.Replies;
-        FailoverDecision decision = FailoverPolicy.Decide(view, _detector, _settings, NewId());
+        FailoverDecision decision = FailoverPolicy.Decide(view, _detector, _settings(), NewId());
         if (decision.Change is not null)
         {
             // Decide again with only the nodes that can write: the others must not get a role.
-            decision = FailoverPolicy.Decide(view, await PingWithWriteAsync(lost), _settings, NewId());
+            decision = FailoverPolicy.Decide(view, await PingWithWriteAsync(lost), _settings(), NewId());
         }
 
         _detector = decision.Detector;
@@ -666,10 +666,10 @@ public sealed class MasterRegistry : IRegistry
         }
 
         StoredView stored = await _storage.ReadAsync();
-        if (time > TimeSpan.Zero && _settings.MinInSync > 1)
+        if (time > TimeSpan.Zero && _settings().MinInSync > 1)
         {
             string detail =
-                $"there is no restart grace with Masters:MinInSync={_settings.MinInSync}, "
+                $"there is no restart grace with Masters:MinInSync={_settings().MinInSync}, "
                 + "because writes need another master at once";
             return RoleResult.Refused(RefusalCode.NotAllowed, detail, stored.View);
         }

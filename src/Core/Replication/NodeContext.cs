@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -28,6 +29,9 @@ internal sealed class NodeContext
     public required NodeSettings Settings { get; init; }
 
     public required NodeServices Services { get; init; }
+
+    /// <summary>The current cluster-wide settings. Another thread can replace them between two reads.</summary>
+    public IClusterSettings ClusterSettings => Services.Configuration?.Settings ?? Settings;
 
     public string Name => Settings.Name;
 

@@ -1,5 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 
 namespace Diststore.Core.Replication;
 
@@ -22,8 +23,8 @@ public sealed record NodeServices
     /// </summary>
     public Func<IReadOnlyList<string>> Warnings { get; init; } = static () => [];
 
-    /// <summary>Returns the digest of the access tokens in use; null without tokens. Thread-safe.</summary>
-    public Func<ulong?> TokensDigest { get; init; } = static () => null;
+    /// <summary>The cluster's configuration. If null, <see cref="NodeSettings"/> has its settings.</summary>
+    public INodeConfiguration? Configuration { get; init; }
 
     /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;

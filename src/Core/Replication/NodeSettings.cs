@@ -1,11 +1,15 @@
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 
 namespace Diststore.Core.Replication;
 
-/// <summary>The settings of a node. Sizes are in bytes.</summary>
-public sealed record NodeSettings
+/// <summary>
+/// The settings of a node. Sizes are in bytes. The cluster-wide ones count only for a node without a
+/// <see cref="NodeServices.Configuration"/>, so read them from <see cref="NodeContext.ClusterSettings"/>.
+/// </summary>
+public sealed record NodeSettings : IClusterSettings
 {
     /// <summary>The node's name. It must stay the same across restarts.</summary>
     public required string Name { get; init; }
@@ -19,23 +23,19 @@ public sealed record NodeSettings
     /// <summary>True if the node may become a master. If false, it is always a cache node.</summary>
     public bool IsEligible { get; init; } = true;
 
-    /// <summary>The primary refuses writes while the in-sync set has fewer members than this: 1 or 2.</summary>
+    /// <inheritdoc/>
     public int MinInSync { get; init; } = 1;
 
-    /// <summary>
-    /// The quota: the total size of live keys and values at which the primary refuses to store more; 0 for no limit.
-    /// </summary>
+    /// <inheritdoc/>
     public long DataMaxBytes { get; init; }
 
-    /// <summary>
-    /// The Redis databases from which the primary evicts keys; never database 0. Needs <see cref="DataMaxBytes"/>.
-    /// </summary>
+    /// <inheritdoc/>
     public IReadOnlyList<int> EvictableDatabases { get; init; } = [];
 
     /// <summary>The maximum total size of the keys and values of local-only entries on this node.</summary>
     public long LocalMaxBytes { get; init; } = 64L << 20;
 
-    /// <summary>The time for which tombstones are kept.</summary>
+    /// <inheritdoc/>
     public TimeSpan TombstoneRetention { get; init; } = TimeSpan.FromHours(1);
 
     /// <summary>
@@ -43,7 +43,7 @@ public sealed record NodeSettings
     /// </summary>
     public TimeSpan SyncRetention { get; init; } = TimeSpan.FromHours(6);
 
-    /// <summary>The minimum time that idempotency records are kept. A new primary counts it from zero again.</summary>
+    /// <inheritdoc/>
     public TimeSpan IdempotencyRetention { get; init; } = TimeSpan.FromMinutes(10);
 
     /// <summary>
@@ -99,7 +99,7 @@ public sealed record NodeSettings
 
     private static TimeSpan MaxLocalOnlyBound { get; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>The duration of the restart grace for a master that stopped gracefully.</summary>
+    /// <inheritdoc/>
     public TimeSpan RestartGrace { get; init; }
 
     /// <summary>The limits of large commands; null to refuse them.</summary>
@@ -114,8 +114,8 @@ public sealed record NodeSettings
     /// <summary>The node's release, for operators.</summary>
     public string? Version { get; init; }
 
-    /// <summary>True if the node's HTTP API requires an access token, for operators.</summary>
-    public bool RequiresToken { get; init; }
+    /// <summary>The limits that must be the same in all processes, by the name of their setting.</summary>
+    public Dictionary<string, string>? ComparedLimits { get; init; }
 
     /// <summary>
     /// The secret keys that encrypt and authenticate datagrams; empty for none. The node sends with the first one, and

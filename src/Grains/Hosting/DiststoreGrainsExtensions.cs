@@ -39,6 +39,7 @@ public static class DiststoreGrainsExtensions
         IServiceCollection services = builder.Services;
         services.TryAddSingleton(TimeProvider.System);
         services.AddSingleton(settings);
+        services.AddSingleton(nodeServices);
         services.AddSingleton(provider => new Node(
             settings,
             provider.GetRequiredService<IStore>(),

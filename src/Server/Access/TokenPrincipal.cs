@@ -1,25 +1,19 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Claims;
+using System.Text;
+using Diststore.Core.Model.Configuration;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features.Authentication;
 
 namespace Diststore.Server.Access;
 
 /// <summary>The owner of an access token.</summary>
-/// <param name="id">
-/// Identifies the owner, so that the idempotency keys of different owners cannot collide. For a token of the tokens
-/// file, the id is the token's name as UTF-8. For a token of the setting <c>Security:Tokens</c>, the id is the token's
-/// SHA-256. </param>
-/// <param name="role">The role of the token.</param>
-/// <param name="name">The token's name for the audit log.</param>
-/// <param name="prefix">The prefix of the keys that the token can use; null for all keys.</param>
 [SuppressMessage(
     "Reliability",
     "CA1001",
     Justification = "A CancellationTokenSource without a timer or a wait handle has nothing to dispose of."
 )]
-internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, string? prefix = null)
-    : ClaimsPrincipal(IdentityWith(role))
+internal sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(IdentityWith(token.Role))
 {
     /// <summary>The name of the authentication scheme.</summary>
     public const string Scheme = "Bearer";
@@ -30,14 +24,22 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     public const string NameOfSettingTokens = "Security:Tokens";
 
     private readonly CancellationTokenSource _revoked = new();
+    private readonly byte[] _id =
+        token.Name == NameOfSettingTokens ? Convert.FromHexString(token.Hash) : Encoding.UTF8.GetBytes(token.Name);
 
-    public ReadOnlySpan<byte> Id => id;
+    /// <summary>
+    /// Identifies the owner, so that the idempotency keys of different owners cannot collide. It is the token's name,
+    /// or the hash of a token without a name of its own.
+    /// </summary>
+    public ReadOnlySpan<byte> Id => _id;
 
-    public TokenRole Role => role;
+    public AccessToken Token => token;
 
-    public string Name => name;
+    public TokenRole Role => token.Role;
 
-    public string? Prefix => prefix;
+    public string Name => token.Name;
+
+    public string? Prefix => token.Prefix;
 
     /// <summary>A cancellation token that is cancelled when the access token is no longer valid.</summary>
     public CancellationToken Revoked => _revoked.Token;
@@ -65,7 +67,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
 
     /// <summary>
     /// Cancels <see cref="Revoked"/>. Its callbacks run on another thread, because the caller holds the lock under
-    /// which the tokens file is reloaded.
+    /// which the tokens are replaced.
     /// </summary>
     public void Revoke() => _ = _revoked.CancelAsync();
 }

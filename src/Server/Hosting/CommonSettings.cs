@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Net;
-using System.Text;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Connections.Cluster;
@@ -10,6 +10,7 @@ using Diststore.Server.Http;
 using Diststore.Server.Limits;
 using Diststore.Server.Redis;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
 using Microsoft.AspNetCore.Builder;
@@ -25,7 +26,6 @@ public abstract record CommonSettings
     /// <summary>The maximum size of the file with the cluster key, in bytes.</summary>
     internal const int MaxKeyFileBytes = 64 * 1024;
 
-    private ulong _digestOfSettingTokens; // of Security:Tokens; set by Load
 #pragma warning disable CS1591 // The type of a section describes it.
     public NodeOptions Node { get; init; } = new();
 
@@ -61,8 +61,11 @@ public abstract record CommonSettings
     /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
     public CertificateFiles? Certificate { get; private set; }
 
-    /// <summary>The access tokens of <c>Security:TokensFile</c>, or <see langword="null"/>.</summary>
-    public TokensFile? TokensFile { get; private set; }
+    /// <summary>The tokens and the cluster-wide settings that this process has in its own settings.</summary>
+    public ConfigurationChange Local { get; private set; } = new();
+
+    /// <summary>The cluster's configuration, as far as this process has read it.</summary>
+    public ConfigurationCopy Configuration { get; private set; } = new(requiresTokens: false);
 
     /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
     public List<string> Warnings { get; } = [];
@@ -82,36 +85,39 @@ public abstract record CommonSettings
     /// <summary>True if the ports inside the cluster require a key.</summary>
     public bool HasClusterKey => Security.ClusterKey is not null;
 
-    /// <summary>True if the HTTP API requires an access token.</summary>
-    public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
+    /// <summary>True if clients need an access token.</summary>
+    public bool RequiresTokens => Configuration.RequiresTokens;
 
     /// <summary>
-    /// The digest of the access tokens that are in use now; null without tokens. It must never be shown or logged,
-    /// because a reader could test guesses of a weak token against it. Thread-safe.
+    /// The limits that must be the same in all processes. They are not cluster-wide settings, because buffers and
+    /// watchdogs are built from them.
     /// </summary>
-    public ulong? TokensDigest
-    {
-        get
+    public virtual Dictionary<string, string> ComparedLimits =>
+        new()
         {
-            ulong ofFile = TokensFile?.Tokens.SetDigest ?? 0;
-            return HasTokens ? unchecked(_digestOfSettingTokens + ofFile) : null;
-        }
-    }
+            ["Limits:MaxValueBytes"] = $"{Limits.MaxValueBytes}",
+            ["Redis:MaxCommandTime"] = $"{Redis.MaxCommandTime}",
+        };
+
+    /// <summary>The address of the HTTP ports. Without access tokens it is on loopback, by default.</summary>
+    public IPAddress HttpAddress =>
+        RequiresTokens || Security.AllowInsecure || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
     /// <summary>The URL of the HTTP API, with TLS if there is a certificate.</summary>
     public string Url =>
         Certificate is null
             ? $"http://{new IPEndPoint(ClientAddress, Http.Port)}"
-            : $"https://{new IPEndPoint(Address, Https.Port)}";
+            : $"https://{new IPEndPoint(HttpAddress, Https.Port)}";
 
     /// <summary>The addresses of <c>Http:Port</c>; none if all clients need TLS.</summary>
-    public IReadOnlyList<IPAddress> PlainHttpAddresses => [.. WithLoopback(Address).Where(AllowsPlainClients)];
+    public IReadOnlyList<IPAddress> PlainHttpAddresses => [.. WithLoopback(HttpAddress).Where(AllowsPlainClients)];
 
     /// <summary>
     /// The address of the Redis ports. If no access tokens are set, the ports listen only on a loopback address,
     /// because attackers scan the internet for open Redis ports.
     /// </summary>
-    public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? ClientAddress : IPAddress.Loopback;
+    public IPAddress RedisAddress =>
+        RequiresTokens || IPAddress.IsLoopback(Address) ? ClientAddress : IPAddress.Loopback;
 
     /// <summary>
     /// The address of <c>Redis:Port</c> for clients of Sentinel; <see langword="null"/> if no address is valid for the
@@ -167,14 +173,14 @@ public abstract record CommonSettings
         get
         {
             IReadOnlyList<string> ofCertificate = Certificate?.Warnings ?? [];
-            IReadOnlyList<string> ofTokens = TokensFile is { HasReloadFailed: true } ? TokensFile.Warnings : [];
-            return [.. ofCertificate, .. ofTokens, .. Names.Warnings, .. Descriptors?.Warnings ?? []];
+            IEnumerable<string> ofLocal = LocalConfiguration.Compare(Local, Configuration);
+            return [.. ofCertificate, .. ofLocal, .. Names.Warnings, .. Descriptors?.Warnings ?? []];
         }
     }
 
-    // Node:Address, unless clients would need TLS there and this process has no certificate.
+    // HttpAddress, unless clients would need TLS there and this process has no certificate.
     private IPAddress ClientAddress =>
-        Certificate is not null || AllowsPlainClients(Address) ? Address : IPAddress.Loopback;
+        Certificate is not null || AllowsPlainClients(HttpAddress) ? HttpAddress : IPAddress.Loopback;
 
     private bool ListensOnLoopback =>
         Node.ListenOnLoopback || (Security.PlainClients == PlainClients.Loopback && !IPAddress.IsLoopback(Address));
@@ -190,14 +196,13 @@ public abstract record CommonSettings
     public void ApplyTo(ServerOptions http)
     {
         http.Name = Node.Name;
-        http.AllowedHosts = ServerOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
+        http.AllowedHosts = ServerOptions.HostsOf(HttpAddress, Node.Name, Http.AllowedHosts);
         if (ListensOnLoopback)
         {
             http.AllowedHosts = [.. http.AllowedHosts, ServerOptions.Localhost];
         }
 
-        http.Tokens = Security.Tokens ?? [];
-        http.TokensFile = TokensFile;
+        http.Configuration = Configuration;
         http.AuditsWrites = Security.AuditWrites;
         http.MaxValueBytes = (int)Limits.MaxValueBytes.Bytes;
         http.MaxConnections = Descriptors?.MaxConnections ?? Limits.MaxConnections;
@@ -215,7 +220,7 @@ public abstract record CommonSettings
         builder.ListenOn(PlainHttpAddresses, Http.Port);
         if (Certificate is not null)
         {
-            builder.ListenOn(WithLoopback(Address), Https.Port, Certificate);
+            builder.ListenOn(WithLoopback(HttpAddress), Https.Port, Certificate);
         }
     }
 
@@ -233,10 +238,14 @@ public abstract record CommonSettings
                     RequiresTls: !AllowsPlainClients(address),
                     RedisUrl
                 );
-                builder.ListenForRedis(redisPort, store, Redis.AllowFlush);
+                builder.ListenForRedis(redisPort, store);
             }
         }
     }
+
+    /// <summary>Logs each change, and each own setting that is overruled. Call it before the first read.</summary>
+    public void LogConfiguration(ILogger logger) =>
+        LocalConfiguration.LogChanges(Local, Configuration, Node.Name, logger);
 
     /// <summary>Adds the guard of connections inside the cluster to a host.</summary>
     public void AddConnectionGuard(IServiceCollection services) =>
@@ -267,20 +276,29 @@ public abstract record CommonSettings
             throw new ConfigurationException($"Diststore:{problem}.");
         }
 
-        OpenFiles();
-        _digestOfSettingTokens = new BearerTokens(Security.Tokens ?? []).SetDigest;
+        OpenCertificate();
+        Local = LocalConfiguration.Read(configuration, Security, Warnings);
+        Configuration = new ConfigurationCopy(requiresTokens: Security.RequireTokens || Local.Tokens.Length > 0);
         Descriptors = new FileDescriptors(
             FileDescriptors.ProcessLimit,
             ReservedDescriptors,
             Limits.MaxConnections,
             TimeProvider.System
         );
-        if (RedisPorts.Any() && !RedisAddress.Equals(ClientAddress))
+        if (!HttpAddress.Equals(Address))
+        {
+            Warnings.Add(
+                $"the ports for clients listen on {HttpAddress} only, and not on {Address}, "
+                    + "because they need no access token. For clients on other machines, require tokens. "
+                    + "Diststore:Security:AllowInsecure=true opens HTTP without them."
+            );
+        }
+        else if (RedisPorts.Any() && !RedisAddress.Equals(ClientAddress))
         {
             Warnings.Add(
                 $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, "
                     + "because it needs no access token. "
-                    + "For clients on other machines, set Diststore:Security:TokensFile."
+                    + "For clients on other machines, require tokens."
             );
         }
     }
@@ -375,18 +393,6 @@ public abstract record CommonSettings
     // An access token consists of printable ASCII characters, without spaces.
     private static bool IsValidAccessToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
 
-    // Returns the path if it exists. The error omits the path, because an operator may have given the secret itself in
-    // place of a path.
-    private static string RequireFile(string setting, string path)
-    {
-        if (!Path.Exists(path))
-        {
-            throw new ConfigurationException($"{setting} names a file that does not exist, or is in a closed folder.");
-        }
-
-        return path;
-    }
-
     private void ReadClusterKey()
     {
         const string Setting = "Diststore:Security:ClusterKeyFile";
@@ -400,30 +406,13 @@ public abstract record CommonSettings
             throw new ConfigurationException($"Diststore:Security:ClusterKey and {Setting} are both set. Remove one.");
         }
 
-        string path = RequireFile(Setting, Security.ClusterKeyFile);
-        byte[] content = new byte[MaxKeyFileBytes + 1]; // the extra byte reveals a file that is too long
-        string? problem = SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool hasLoosePermissions);
-        if (problem is not null)
-        {
-            throw new ConfigurationException($"{Setting} names {path}, {problem}.");
-        }
-
-        Security.ClusterKey = Encoding.UTF8.GetString(content, 0, length).Trim();
-        if (hasLoosePermissions)
-        {
-            Warnings.Add(SmallFile.Warning(Setting, path));
-        }
+        Security.ClusterKey = ConfigFile.ReadSecret(Setting, Security.ClusterKeyFile, MaxKeyFileBytes, Warnings).Trim();
     }
 
-    private void OpenFiles()
+    private void OpenCertificate()
     {
         try
         {
-            if (Security.TokensFile is { } tokens)
-            {
-                TokensFile = TokensFile.Open(RequireFile("Diststore:Security:TokensFile", tokens));
-            }
-
             if (Https is { CertificateFile: { } certificate, KeyFile: { } key })
             {
                 SettingFile? authorities = Https.ClientCaFile is { } path

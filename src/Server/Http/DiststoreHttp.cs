@@ -94,8 +94,9 @@ public static class DiststoreHttp
         services.AddSingleton<MatcherPolicy>(static provider => provider.GetRequiredService<ExactMatcherPolicy>());
         services.AddHealthChecks().AddCheck<HealthRoutes>("ready");
 
-        services.AddSingleton(new TokenAuthenticator(options.Tokens, options.TokensFile));
-        if (options.HasTokens)
+        services.AddSingleton(options.Configuration);
+        services.AddSingleton(options.Configuration.Tokens);
+        if (options.Configuration.RequiresTokens)
         {
             // This uses AddAuthenticationCore. AddAuthentication would also add ASP.NET's data protection, which writes
             // encryption keys into the home directory.
@@ -171,17 +172,13 @@ public static class DiststoreHttp
 
     /// <summary>
     /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
-    /// <see cref="INodeAccess"/>, <see cref="IClusterStats"/> and <see cref="IClusterEvents"/>.
+    /// <see cref="INodeAccess"/>, <see cref="IClusterStats"/> and <see cref="IClusterEvents"/>, and for changes of the
+    /// configuration an <c>IConfigurationChanger</c>.
     /// </summary>
     public static void UseDiststore(this WebApplication app)
     {
         IServiceProvider services = app.Services;
         app.Lifetime.ApplicationStopping.Register(services.GetRequiredService<ConnectionLimit>().OnStopping);
-        if (Options(services).TokensFile is { } tokens)
-        {
-            services.GetRequiredService<FileWatcher>().Add(tokens);
-        }
-
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<TrackingMiddleware>();
@@ -221,7 +218,7 @@ public static class DiststoreHttp
 
     private static void UseAuthorizationIfTokensAreSet(WebApplication app)
     {
-        if (Options(app.Services).HasTokens)
+        if (Options(app.Services).Configuration.RequiresTokens)
         {
             app.UseAuthentication();
             app.UseAuthorization();

@@ -3,6 +3,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Configuration;
 using Diststore.Redis.Resp;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
@@ -142,19 +143,20 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     {
         bool isOpen = _connectionServices.Tokens.AllowsEveryRequest;
         TokenPrincipal? principal = token is null ? null : _connectionServices.Tokens.Find($"Bearer {token}");
-        bool isUnknown = token is not null && principal is null && !isOpen;
-        if (isUnknown || (name != "default" && name != principal?.Name))
+        Rights rights = principal?.Role switch
+        {
+            null when isOpen => Rights.Admin,
+            TokenRole.Read => Rights.Read,
+            TokenRole.Write => Rights.Write,
+            TokenRole.Admin => Rights.Admin,
+            _ => Rights.None,
+        };
+        bool isRefused = token is not null && rights == Rights.None;
+        if (isRefused || (name != "default" && name != principal?.Name))
         {
             return null;
         }
 
-        Rights rights = principal?.Role switch
-        {
-            null when !isOpen => Rights.None,
-            TokenRole.Read => Rights.Read,
-            TokenRole.Write => Rights.Write,
-            _ => Rights.Admin,
-        };
         _principal = principal;
         _reader.IsAuthenticated = rights > Rights.None;
         _connectionServices.Stats.SetTokenName(_tracked.Stats, principal?.Name);

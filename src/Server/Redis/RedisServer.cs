@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Net;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Redis.Resp;
 using Diststore.Server.Access;
@@ -8,6 +9,7 @@ using Diststore.Server.Connections.Tls;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -46,12 +48,10 @@ public static class RedisServer
     /// <param name="builder">The host.</param>
     /// <param name="port">The port.</param>
     /// <param name="store">Returns the node or the gateway.</param>
-    /// <param name="allowsFlush">If true, clients may delete all keys of database 0.</param>
     public static void ListenForRedis(
         this WebApplicationBuilder builder,
         RedisPort port,
-        Func<IServiceProvider, IDiststore> store,
-        bool allowsFlush
+        Func<IServiceProvider, IDiststore> store
     )
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -65,7 +65,7 @@ public static class RedisServer
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
         )
         {
-            AllowsFlush = allowsFlush,
+            Configuration = services.GetRequiredService<ConfigurationCopy>(),
             RequeuesPops = services.GetRequiredService<ServerOptions>().RequeuesPops,
             YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
             MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
@@ -131,9 +131,31 @@ public static class RedisServer
     private static async Task ServeAsync(ConnectionContext connection, IServiceProvider services, RedisPort port)
     {
         ConnectionServices shared = services.GetRequiredService<ConnectionServices>();
+        ConfigurationCopy configuration = shared.Services.Configuration;
+        if (configuration is { RequiresTokens: true, Refusal: not null })
+        {
+            await WaitForTokensAsync(connection, services);
+            if (configuration.Refusal is { } refusal)
+            {
+                await connection.Transport.Output.WriteAsync(RespWriter.ErrorOf($"LOADING {refusal}"));
+                return;
+            }
+        }
+
         shared.Services.Announcer.StartOnce(port.Announced);
         await using var redis = new RedisConnection(connection, shared, port.UsesLocalCache);
         await redis.RunAsync();
+    }
+
+    // Otherwise the first clients of a starting gateway would get WRONGPASS, after which many libraries give up.
+    private static async Task WaitForTokensAsync(ConnectionContext connection, IServiceProvider services)
+    {
+        ServerOptions options = services.GetRequiredService<ServerOptions>();
+        TimeProvider time = services.GetRequiredService<TimeProvider>();
+        CancellationToken stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed, stopping);
+        await options.Configuration.FirstRead.WaitAsync(options.FailoverTimeout, time, ended.Token).IgnoreFailure();
+        await services.GetRequiredService<ClientScheduler>().Yield();
     }
 
     private static async Task<bool> BeginsWithTlsAsync(ConnectionContext connection)

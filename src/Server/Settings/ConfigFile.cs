@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using Diststore.Server.Access;
 using Microsoft.Extensions.Configuration;
@@ -23,6 +24,26 @@ internal static class ConfigFile
         }
 
         return Parse(path, new MemoryStream(content, 0, length));
+    }
+
+    /// <summary>Returns the text of a file with secrets. Adds a warning if other users can read or change it.</summary>
+    public static string ReadSecret(string setting, string path, int maxBytes, List<string> warnings)
+    {
+        // This error omits the path, because an operator may have given the secret itself in place of a path.
+        ConfigurationException.ThrowIf(
+            !Path.Exists(path),
+            $"{setting} names a file that does not exist, or is in a closed folder."
+        );
+
+        byte[] content = new byte[maxBytes + 1];
+        string? problem = SmallFile.Read(path, maxBytes, content, out int length, out bool isExposed);
+        ConfigurationException.ThrowIf(problem is not null, $"{setting} names {path}, {problem}.");
+        if (isExposed)
+        {
+            warnings.Add(SmallFile.Warning(setting, path));
+        }
+
+        return Encoding.UTF8.GetString(content, 0, length);
     }
 
     public static IConfiguration Parse(string path, Stream json)

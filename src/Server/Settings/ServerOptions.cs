@@ -1,5 +1,5 @@
 using System.Net;
-using Diststore.Server.Access;
+using Diststore.Server.Settings.Cluster;
 
 namespace Diststore.Server.Settings;
 
@@ -24,14 +24,8 @@ public sealed class ServerOptions
     /// <summary>The maximum length of a value in bytes; default 4 MiB. A longer value returns 413.</summary>
     public int MaxValueBytes { get; set; } = 4 * 1024 * 1024;
 
-    /// <summary>
-    /// Bearer tokens (RFC 6750) with all rights. If this list has a token or <see cref="TokensFile"/> is set, requests
-    /// without a valid token return 401. Only <c>/health/*</c> and <c>/openapi/*</c> need no token.
-    /// </summary>
-    public IReadOnlyList<string> Tokens { get; set; } = [];
-
-    /// <summary>A file of access tokens with roles. Changes of the file take effect without a restart.</summary>
-    public TokensFile? TokensFile { get; set; }
+    /// <summary>The access tokens and the cluster-wide settings. By default, requests need no token.</summary>
+    public ConfigurationCopy Configuration { get; set; } = new(requiresTokens: false);
 
     /// <summary>If true, the audit log has a line for each written key; default false.</summary>
     public bool AuditsWrites { get; set; }
@@ -71,9 +65,6 @@ public sealed class ServerOptions
 
     /// <summary>If true (the default), the elements of blocking pops return after a failure.</summary>
     public bool RequeuesPops { get; set; } = true;
-
-    /// <summary>True if requests need an access token.</summary>
-    internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 
     /// <summary>The maximum duration of a TLS handshake.</summary>
     internal TimeSpan TlsHandshakeTimeout { get; set; } = TimeSpan.FromSeconds(5);

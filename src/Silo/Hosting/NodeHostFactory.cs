@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
@@ -10,6 +11,7 @@ using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Http;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
@@ -135,6 +137,8 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
 
         NodeServices nodeServices = settings.ToNodeServices() with
         {
+            Configuration = clustering.Configuration,
+            Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],
             Voters = () => clustering.Voters,
             VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,
@@ -207,6 +211,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         services.AddSingleton(settings);
         services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<Node>());
         services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>().Access);
+        services.AddSingleton<IConfigurationChanger, ConfigurationChanger>();
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();
         services.AddSingleton<IDatagrams>(static provider => provider.GetRequiredService<DatagramSockets>());

@@ -27,6 +27,8 @@ internal sealed partial class NodeService(
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        settings.Configuration.Changed += FailIfRefusing;
+        FailIfRefusing();
         await duplicateCheck.RunAsync(cancellationToken);
         node.Failed += exception => onFailed(exception);
         string? problem = await node.JoinAsync().WaitAsync(cancellationToken);
@@ -57,7 +59,20 @@ internal sealed partial class NodeService(
         await node.StopAsync().WaitAsync(cancellationToken);
     }
 
-    public void Dispose() => _stopping.Dispose();
+    public void Dispose()
+    {
+        settings.Configuration.Changed -= FailIfRefusing;
+        _stopping.Dispose();
+    }
+
+    // An open cluster has got its first token. The listeners of this host would go on serving every client.
+    private void FailIfRefusing()
+    {
+        if (settings.Configuration.Refusal is { } refusal)
+        {
+            onFailed(new InvalidOperationException(refusal));
+        }
+    }
 
     // Runs until the node stops. Reports a failure of this node if another node has the same name and takes precedence.
     private async Task FailOnDuplicateNameAsync()

@@ -207,20 +207,26 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
     }
 
-    // Waits for the voters before the node's first start. The store must be open. If the wait takes longer than
-    // OutageServerDelay, the outage server answers health checks meanwhile.
-    private async Task WaitForVotersAsync(CancellationToken stop)
+    // The store must be open. Each start reads the configuration, because this node may have been cut off.
+    private async Task JoinAsync(CancellationToken stop)
     {
-        if (_hasReachedVoters)
+        if (!_hasReachedVoters)
         {
-            return;
+            await _clustering.JoinAsync(_store.Current!.Id, reason => OnWaiting("the voters", reason), stop);
+            _hasReachedVoters = true;
         }
 
-        Task joining = _clustering.JoinAsync(
-            _store.Current!.Id,
-            reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}",
-            stop
-        );
+        await _clustering.Configuration.LoadAsync(reason => OnWaiting("the cluster's configuration", reason), stop);
+
+        void OnWaiting(string awaited, string reason) =>
+            _notRunningReason = $"{_settings.Node.Name} is waiting for {awaited}: {reason}";
+    }
+
+    // If the wait takes longer than OutageServerDelay, the outage server answers health checks meanwhile.
+    private async Task WaitForVotersAsync(CancellationToken stop)
+    {
+        string reasonBefore = _notRunningReason;
+        Task joining = JoinAsync(stop);
         Task firstCompleted = await Task.WhenAny(joining, Task.Delay(OutageServerDelay, _time, stop));
         if (firstCompleted != joining)
         {
@@ -228,8 +234,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         await joining;
-        _notRunningReason = $"{_settings.Node.Name} is starting";
-        _hasReachedVoters = true;
+        _notRunningReason = reasonBefore;
     }
 
     private async Task StartHostAsync(CancellationToken stop)

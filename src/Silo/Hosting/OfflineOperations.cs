@@ -1,10 +1,12 @@
 using System.Globalization;
 using System.Text.Json;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Settings;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
@@ -28,6 +30,7 @@ internal static class OfflineOperations
             OfflineAction.GatewayKey => DeriveGatewayKey(request.Argument, settings),
             OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
             OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
+            OfflineAction.AddAdmin => await AddAdminAsync(request.Argument, settings),
             OfflineAction.Empty => DeleteStore(settings, request.IsDryRun),
             _ => RestoreCluster(request, settings),
         };
@@ -62,6 +65,25 @@ internal static class OfflineOperations
         }
 
         return await ask(voters);
+    }
+
+    private static async Task<string> AddAdminAsync(string hash, SiloSettings settings)
+    {
+        var change = new ConfigurationChange { Tokens = [new AccessToken("admin", TokenRole.Admin, hash)] };
+        if (settings.Cluster.Join.Count > 0)
+        {
+            return await AskVotersAsync(settings, voters => voters.ChangeConfigurationAsync(change));
+        }
+
+        // StoreExists throws while the node runs, which would overwrite the file with its next change.
+        ConfigurationException.ThrowIf(
+            !StoreExists(settings),
+            $"Nothing was changed: there is no store in {settings.DataPath}. Name the node's settings with --config."
+        );
+        OwnerImpersonation.Run(settings.DataPath, () =>
+            StandaloneConfiguration.ChangeFile(settings.ConfigurationFile, change)
+        );
+        return settings.RequiresTokens ? "Start the node." : "Start the node with Security:RequireTokens=true.";
     }
 
     // Begins a new cluster with a backup (--restore), or with the store of this node (--source).

@@ -21,7 +21,7 @@ internal static class PortCheck
 
         if (settings.Certificate is not null)
         {
-            CheckClientPort(settings, "Https:Port", settings.Https.Port, settings.Address);
+            CheckClientPort(settings, "Https:Port", settings.Https.Port, settings.HttpAddress);
         }
 
         foreach ((string name, int port) in settings.RedisPorts)

@@ -4,13 +4,15 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
 
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// Gives access to the cluster metadata: the membership and the masters' view. All nodes of the process share it.
+/// Gives access to the cluster metadata: the membership, the masters' view and the configuration. All nodes of the
+/// process share it.
 /// </summary>
 internal abstract class Clustering(MetadataClient metadata, Roster? roster = null) : IAsyncDisposable
 {
@@ -23,6 +25,8 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
 
     /// <summary>The reason why this process' voter has not counted since its start, or null. Thread-safe.</summary>
     public virtual string? VoterProblem => null;
+
+    public abstract ConfigurationStore Configuration { get; }
 
     /// <summary>The nodes that are down, and the names of the voters.</summary>
     public Roster Roster { get; } = roster ?? new Roster();
@@ -41,9 +45,10 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
         EventRecorder? events = null
     )
     {
+        settings.LogConfiguration(loggers.CreateLogger<ConfigurationStore>());
         if (settings.Cluster.Join.Count == 0)
         {
-            return new StandaloneCluster(loggers);
+            return new StandaloneCluster(settings, loggers);
         }
 
         return await VotersCluster.StartAsync(settings, loggers, events);
@@ -55,7 +60,7 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
     /// <param name="stop">Ends the wait.</param>
     public virtual Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop) => Task.CompletedTask;
 
-    /// <summary>Adds the membership table and the storage of the view to a silo.</summary>
+    /// <summary>Adds the membership table, the storage of the view and the configuration to a silo.</summary>
     public void Configure(ISiloBuilder silo)
     {
         silo.Services.AddSingleton<IMembershipTable>(services => new MetadataMembershipTable(
@@ -66,6 +71,7 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
         ));
         silo.Services.AddHostedService<RosterRefresh>();
         silo.Services.AddSingleton<IViewStorage>(_views);
+        silo.Services.AddSingleton(Configuration);
     }
 
     public abstract ValueTask DisposeAsync();

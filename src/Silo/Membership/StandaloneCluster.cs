@@ -1,9 +1,14 @@
+using Diststore.Silo.Configuration;
+using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
 
 namespace Diststore.Silo.Membership;
 
 /// <summary>A cluster whose nodes all run in this process. It has one voter, in memory.</summary>
-internal sealed class StandaloneCluster(ILoggerFactory loggers) : Clustering(new StandaloneVoter(loggers).Metadata)
+internal sealed class StandaloneCluster(SiloSettings settings, ILoggerFactory loggers)
+    : Clustering(new StandaloneVoter(loggers).Metadata)
 {
+    public override ConfigurationStore Configuration { get; } = new StandaloneConfiguration(settings);
+
     public override ValueTask DisposeAsync() => ValueTask.CompletedTask;
 }

@@ -2,18 +2,22 @@ using System.Net;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Settings;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
 
 namespace Diststore.Silo.Membership;
 
 /// <summary>A cluster of several processes. The processes that Cluster:Join lists are the voters.</summary>
-internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
+internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, ILoggerFactory loggers)
     : Clustering(
         voter.Metadata,
         new Roster(() => voter.Report.Own ?? $"{settings.Voter.Endpoint}", settings.Masters.Eligible)
     )
 {
+    public override VotersConfiguration Configuration { get; } =
+        new(voter.Metadata, voter.AskFoundersAsync, settings, loggers.CreateLogger<ConfigurationStore>());
+
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 
     public override string? VoterProblem => voter.NotCountedReason;
@@ -27,7 +31,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
     )
     {
         VoterProcess process = await VoterProcess.StartAsync(settings.Voter, settings, loggers, events);
-        return new VotersCluster(process, settings);
+        return new VotersCluster(process, settings, loggers);
     }
 
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
@@ -40,5 +44,9 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
         await restore.RunAsync(storeId, isOnlyVoter: () => voter.Report.Voters.Length == 1, onWaiting, stop);
     }
 
-    public override ValueTask DisposeAsync() => voter.DisposeAsync();
+    public override async ValueTask DisposeAsync()
+    {
+        await Configuration.DisposeAsync();
+        await voter.DisposeAsync();
+    }
 }

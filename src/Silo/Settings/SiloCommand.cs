@@ -48,6 +48,9 @@ internal enum OfflineAction
 
     /// <summary>Removes a node that is down from the membership.</summary>
     Forget,
+
+    /// <summary>Adds an admin token by its hash.</summary>
+    AddAdmin,
 }
 
 /// <summary>An operation that the process runs instead of its nodes.</summary>
@@ -91,6 +94,7 @@ internal sealed class SiloCommand : DaemonCommand
                 "Show or change the voters: show, new, add HOST..., remove HOST..., replace OLD NEW."
             ),
             [OfflineAction.Forget] = AddOption("--forget", "NODE", "Stop reporting a node that will not come back."),
+            [OfflineAction.AddAdmin] = AddOption("--add-admin", "SHA256", "Add the admin token that has this hash."),
         };
         _dryRunOption = AddFlag(
             "--dry-run",

@@ -1,14 +1,14 @@
-using System.Globalization;
 using System.Net;
 using System.Text;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Stores;
 using Diststore.Core.Paxos;
 using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Settings.Sections;
 using Diststore.Silo.Voters;
 using Diststore.Storage;
@@ -61,6 +61,12 @@ internal sealed record SiloSettings : CommonSettings
     /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
     public IPEndPoint? Group => Multicast.Enabled ? new(IPAddress.Parse(Multicast.Group), Multicast.Port) : null;
 
+    /// <summary>The file with the cluster's configuration. All nodes of this process share it.</summary>
+    public ConfigurationFile ConfigurationFile => new(SharedFolder ?? DataPath);
+
+    public override Dictionary<string, string> ComparedLimits =>
+        new(base.ComparedLimits) { ["Redis:MaxCommandBytes"] = $"{Redis.MaxCommandBytes}" };
+
     /// <summary>The folder for the state of the voter.</summary>
     public string VoterPath => Path.Combine(DataPath, "voter");
 
@@ -69,6 +75,7 @@ internal sealed record SiloSettings : CommonSettings
         new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys)
         {
             Timeouts = new VoterTimeouts(Masters.ReplyTimeout.Value),
+            ReadOffer = () => new FoundingOffer(Node.Name, RequiresTokens, Local, ConfigurationFile.Read()),
         };
 
     /// <summary>A warning if no cluster key protects the ports between the nodes, or <see langword="null"/>.</summary>
@@ -81,13 +88,8 @@ internal sealed record SiloSettings : CommonSettings
     // The store opens up to 512 files. The rest is for connections to nodes, voters and gateways.
     protected override int ReservedDescriptors => base.ReservedDescriptors + 768;
 
-    // An item that is no number gives 0, which Validate refuses.
-    private int[] EvictableDatabases =>
-        [
-            .. Redis.EvictableDatabases.Select(static text =>
-                int.TryParse(text, CultureInfo.InvariantCulture, out int number) ? number : 0
-            ),
-        ];
+    // With --nodes, the folder that has the data directories of all nodes.
+    private string? SharedFolder { get; init; }
 
     /// <summary>
     /// Returns the settings of each node. <paramref name="nodeCount"/> is the value of <c>--nodes</c>, if it is given.
@@ -142,8 +144,6 @@ internal sealed record SiloSettings : CommonSettings
     public NodeServices ToNodeServices() =>
         new()
         {
-            Warnings = () => CurrentWarnings,
-            TokensDigest = () => TokensDigest,
             Commands = new CommandEngine(),
             CommandThread = new CommandThread(
                 TimeProvider.System,
@@ -160,21 +160,15 @@ internal sealed record SiloSettings : CommonSettings
             Url = Url,
             RedisUrl = RedisUrl?.OriginalString,
             Version = ProductVersion.Text,
-            RequiresToken = HasTokens,
+            ComparedLimits = ComparedLimits,
             LargeLimits = CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes),
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
-            DataMaxBytes = Data.MaxBytes.Bytes,
-            EvictableDatabases = EvictableDatabases,
             LocalMaxBytes = Data.LocalMaxBytes.Bytes,
             LocalCacheMaxBytes = LocalCache.MaxBytes.Bytes,
             MaxStaleness = LocalCache.MaxStaleness.Value,
             UsesMulticast = Multicast.Enabled,
             WhoHasTimeout = TimeSpan.FromMilliseconds(Multicast.TimeoutMilliseconds),
             IsEligible = Masters.Eligible,
-            MinInSync = Masters.MinInSync,
-            TombstoneRetention = Masters.TombstoneRetention.Value,
-            RestartGrace = Masters.RestartGrace.Value,
-            IdempotencyRetention = Masters.IdempotencyRetention.Value,
             ReplyTimeout = Masters.ReplyTimeout.Value,
         };
 
@@ -216,11 +210,6 @@ internal sealed record SiloSettings : CommonSettings
             yield return "LocalCache:MaxBytes can be 0 on a gateway only";
         }
 
-        if (EvictableDatabases.Any(group => group is < 1 or >= DatabasePrefixes.Count || Data.MaxBytes.Bytes == 0))
-        {
-            yield return "Redis:EvictableDatabases takes numbers from 1 to 15, and needs Data:MaxBytes";
-        }
-
         if (Cluster.Join.Count == 0 && !Masters.Eligible)
         {
             yield return "Masters:Eligible=false needs Cluster:Join. Otherwise no node could become a master";
@@ -256,6 +245,7 @@ internal sealed record SiloSettings : CommonSettings
         this with
         {
             Node = Node with { Name = name },
+            SharedFolder = Path.GetFullPath(Data.Path ?? DataFolder),
             Data = Data with { Path = Path.Combine(Data.Path ?? DataFolder, name) },
             Http = Http with { Port = Http.Port + index },
             Https = Https with { Port = Https.Port + index },

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
+using Diststore.Silo.Configuration;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
@@ -77,6 +78,9 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
     /// <inheritdoc/>
     public IVoter At(string address) => new RemoteVoter(_http, address, _closedWithoutReply);
+
+    public Task<FoundingOffer> AskForOfferAsync(string address) =>
+        new RemoteVoter(_http, address, _closedWithoutReply).CallAsync<FoundingOffer>("offer", new VoterCall());
 
     /// <inheritdoc/>
     public void Dispose()
@@ -231,7 +235,7 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         public Task<VoterInfo> ResetToGenerationAsync(long generation) =>
             CallAsync<VoterInfo>("new", new VoterCall(Generation: generation));
 
-        private async Task<T> CallAsync<T>(string method, VoterCall call)
+        public async Task<T> CallAsync<T>(string method, VoterCall call)
         {
             // Buffering gives the request a Content-Length, which the other end checks before it reads the body.
             using JsonContent content = JsonContent.Create(call, VoterJson.Default.VoterCall);

@@ -135,7 +135,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
 
         using JsonDocument json = JsonDocument.Parse(content);
         int format = json.RootElement.TryGetProperty("format", out JsonElement number) ? number.GetInt32() : 0;
-        if (format != VoterState.CurrentFormat)
+        if (format is < VoterState.OldestFormat or > VoterState.CurrentFormat)
         {
             string advice =
                 format > VoterState.CurrentFormat
@@ -144,7 +144,8 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
                         + "in Data:Path on each, and start them all with this version. That deletes no keys. "
                         + "If you have just restored a backup, restore it again before that start";
             throw new InvalidDataException(
-                $"it has format {format}, and this version reads only format {VoterState.CurrentFormat}. {advice}"
+                $"it has format {format}, and this version reads only the formats {VoterState.OldestFormat} "
+                    + $"to {VoterState.CurrentFormat}. {advice}"
             );
         }
 

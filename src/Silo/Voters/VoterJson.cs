@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Core.Paxos;
+using Diststore.Silo.Configuration;
 
 namespace Diststore.Silo.Voters;
 
@@ -11,6 +12,7 @@ namespace Diststore.Silo.Voters;
     MaxDepth = 16,
     RespectNullableAnnotations = true
 )]
+[JsonSerializable(typeof(FoundingOffer))]
 [JsonSerializable(typeof(ProposalReply))]
 [JsonSerializable(typeof(MembershipDocument))]
 [JsonSerializable(typeof(IAmAliveTable))]

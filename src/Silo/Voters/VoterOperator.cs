@@ -1,9 +1,12 @@
 using System.Net.Sockets;
 using System.Text.Json;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Configuration;
 
 namespace Diststore.Silo.Voters;
 
@@ -90,6 +93,23 @@ public sealed class VoterOperator : IDisposable
 
             return $"{node} is forgotten. The nodes learn that within 10 seconds. "
                 + "If it was a voter, replace it with 'diststore voters'.";
+        });
+
+    /// <summary>Changes the configuration without any access token, and returns a sentence for the operator.</summary>
+    /// <exception cref="ConfigurationException">The change is invalid, or the voters cannot do it now.</exception>
+    public Task<string> ChangeConfigurationAsync(ConfigurationChange change) =>
+        ExplainFailureAsync(async () =>
+        {
+            bool wasOpen = false;
+            await VotersConfiguration.ReplaceAsync(CreateMetadataClient(), stored =>
+            {
+                ConfigurationException.ThrowIf(stored is null, "The cluster is not founded yet. Its log says why.");
+                wasOpen |= stored.Tokens.Length == 0;
+                return Task.FromResult(stored.Apply(change));
+            });
+            return wasOpen
+                ? "Nodes and gateways now serve no client until they run with Security:RequireTokens=true."
+                : "It works within two seconds.";
         });
 
     /// <inheritdoc/>

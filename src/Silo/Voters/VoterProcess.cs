@@ -6,6 +6,7 @@ using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
+using Diststore.Silo.Configuration;
 
 namespace Diststore.Silo.Voters;
 
@@ -26,6 +27,9 @@ public sealed record VoterOptions(
 {
     /// <summary>The timeouts.</summary>
     public VoterTimeouts Timeouts { get; init; } = VoterTimeouts.Default;
+
+    /// <summary>Returns the contribution of this process to a first configuration. Thread-safe.</summary>
+    public required Func<FoundingOffer> ReadOffer { get; init; }
 
     /// <summary>The entries of <see cref="JoinEntries"/>, each completed to <c>host:port</c>.</summary>
     public IReadOnlyList<string> JoinAddresses => [.. JoinEntries.Select(WithPort)];
@@ -57,6 +61,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly ILogger<VoterProcess> _logger;
     private readonly string[] _joinAddresses;
     private readonly NameCache _names;
+    private readonly Func<FoundingOffer> _readOffer;
     private Task _slotCheck = Task.CompletedTask;
     private volatile string? _notCountedReason = "the voter does not count yet";
 
@@ -69,6 +74,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     )
     {
         _folder = folder;
+        _readOffer = options.ReadOffer;
         _names = settings.Names;
         _address = $"{options.Endpoint}";
         _joinAddresses = [.. options.JoinAddresses];
@@ -101,7 +107,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         };
         _voter = new Voter(voterContext, folder.Saved);
         _scheduledVoter = new LocalVoter(_voter, _scheduler);
-        _httpServer.Run(context => VoterServer.ServeAsync(context, _scheduledVoter));
+        _httpServer.Run(context => VoterServer.ServeAsync(context, _scheduledVoter, _readOffer));
         Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System)
         {
             Timeouts = options.Timeouts,
@@ -190,6 +196,10 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         }
     }
 
+    /// <summary>Returns the offers of all nodes of <c>Cluster:Join</c>.</summary>
+    /// <exception cref="ConfigurationException">A node does not answer. It could have the newest tokens.</exception>
+    public Task<FoundingOffer[]> AskFoundersAsync() => Task.WhenAll(_joinAddresses.Select(AskFounderAsync));
+
     /// <inheritdoc/>
     public IVoter At(string address) => address == _address ? _scheduledVoter : _otherVoters.At(address);
 
@@ -202,6 +212,25 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         _otherVoters.Dispose();
         _folder.Dispose();
         _stop.Dispose();
+    }
+
+    private async Task<FoundingOffer> AskFounderAsync(string address)
+    {
+        try
+        {
+            return address == _address ? _readOffer() : await _otherVoters.AskForOfferAsync(address);
+        }
+        catch (MetadataUnavailableException exception)
+        {
+            throw new ConfigurationException($"At {address}: {exception.Message}");
+        }
+        catch (Exception exception) when (exception is HttpRequestException or TimeoutException or IOException)
+        {
+            throw new ConfigurationException(
+                $"{address} does not answer, but the first configuration needs all nodes of Cluster:Join. "
+                    + "Start that node with this release, or correct the list."
+            );
+        }
     }
 
     // Another process may have taken the slot meanwhile, or the voters may have changed.

@@ -3,6 +3,8 @@ using System.Net;
 using System.Text.Json;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Settings;
+using Diststore.Silo.Configuration;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 
 namespace Diststore.Silo.Voters;
@@ -46,7 +48,7 @@ internal static class VoterServer
         });
     }
 
-    public static async Task ServeAsync(HttpContext context, IVoter voter)
+    public static async Task ServeAsync(HttpContext context, IVoter voter, Func<FoundingOffer> readOffer)
     {
         // Without a cluster key, a malicious web page could make a browser call this port. Such a request always has
         // the header Origin, and a request from a node never does.
@@ -63,7 +65,7 @@ internal static class VoterServer
                 VoterJson.Default.VoterCall,
                 context.RequestAborted
             );
-            object? reply = call is null ? null : await AnswerAsync(voter, context.Request.Path.Value, call);
+            object? reply = call is null ? null : await AnswerAsync(voter, readOffer, context.Request.Path.Value, call);
             if (reply is null)
             {
                 context.Response.StatusCode = StatusCodes.Status400BadRequest;
@@ -76,7 +78,7 @@ internal static class VoterServer
         {
             context.Response.StatusCode = StatusCodes.Status400BadRequest;
         }
-        catch (MetadataUnavailableException exception)
+        catch (Exception exception) when (exception is MetadataUnavailableException or ConfigurationException)
         {
             context.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
             await context.Response.WriteAsync(exception.Message);
@@ -84,7 +86,12 @@ internal static class VoterServer
     }
 
     // Returns null if the path is unknown, or the call lacks an argument that the method needs.
-    private static async Task<object?> AnswerAsync(IVoter voter, string? path, VoterCall call) =>
+    private static async Task<object?> AnswerAsync(
+        IVoter voter,
+        Func<FoundingOffer> readOffer,
+        string? path,
+        VoterCall call
+    ) =>
         path switch
         {
             "/describe" => await voter.DescribeAsync(call.Voter),
@@ -105,6 +112,7 @@ internal static class VoterServer
             "/change" when call.Change is { } change && IsComplete(change) => await voter.ChangeAsync(change),
             "/alive" => await voter.ReportAliveAsync(call.Alive),
             "/new" => await voter.ResetToGenerationAsync(call.Generation),
+            "/offer" => readOffer(),
             _ => null,
         };
 

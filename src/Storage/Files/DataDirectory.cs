@@ -27,6 +27,9 @@ public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut
 /// </summary>
 public sealed class DataDirectory : IDisposable
 {
+    /// <summary>The name of the file with the cluster's configuration. It outlives the store.</summary>
+    public const string ConfigurationName = "configuration.json";
+
     private const string LockName = "diststore.lock";
     private const string WatermarkName = "diststore.mark";
     private const string DamageName = "diststore.damaged";
@@ -185,10 +188,10 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    // A data directory without a store may still have these folders: "lost+found" of the file system, "voter" with the
-    // cluster metadata, and the folder of the quarantined stores.
+    // A data directory without a store may still have these entries: "lost+found" of the file system, "voter" with the
+    // cluster metadata, the configuration, and the folder of the quarantined stores.
     private static bool IsForeign(string entry) =>
-        Path.GetFileName(entry) is not ("lost+found" or "voter" or QuarantineFolders.FolderName);
+        Path.GetFileName(entry) is not ("lost+found" or "voter" or ConfigurationName or QuarantineFolders.FolderName);
 
     private static DataDirectory Lock(string path)
     {

@@ -76,7 +76,7 @@ public sealed partial class DocumentationTests
                 continue;
             }
 
-            // They set up this machine. The runbooks' test runs them.
+            // They set up this machine, or need a real cluster. The runbooks' test runs them.
             if (SetupCommand().IsMatch(line.Text))
             {
                 continue;
@@ -148,7 +148,7 @@ public sealed partial class DocumentationTests
 
     private static Terminal Nowhere() => new(Stream.Null, Stream.Null, TextWriter.Null, TextWriter.Null);
 
-    [GeneratedRegex("diststore (init|join|token)")]
+    [GeneratedRegex("diststore (init|join|token|config)")]
     private static partial Regex SetupCommand();
 
     [GeneratedRegex(@"http://[\w.]+:8181")]

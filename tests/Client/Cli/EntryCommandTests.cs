@@ -128,7 +128,9 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [Fact]
     public async Task A_wrong_access_token_is_5_a_missing_file_6_and_no_node_3()
     {
-        await using TestServer guarded = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
+        await using TestServer guarded = await TestServer.StartAsync(static options =>
+            options.UseAdminTokens("secret")
+        );
         using var folder = new TempDirectory();
         string file = folder["file"];
         await File.WriteAllTextAsync(file, "secret\n");

@@ -17,7 +17,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
+        _server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"));
         await File.WriteAllTextAsync(_folder["token"], "secret\n");
         await File.WriteAllTextAsync(_folder["wrong"], "other\n");
 

@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
 using Diststore.Tests.Common;
 
@@ -12,7 +14,7 @@ public sealed class FrozenJoinFileTests
     private static readonly string[] Addresses = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
 
     [Fact]
-    public void The_frozen_file_of_each_role_is_read_whole()
+    public void The_frozen_file_of_each_role_is_read_whole_or_refused_with_advice()
     {
         string path = FrozenFiles.PathOf("join-files.jsonl");
         if (FrozenFiles.IsRecording)
@@ -20,18 +22,26 @@ public sealed class FrozenJoinFileTests
             File.WriteAllLines(path, Enum.GetValues<MachineRole>().Select(static role => Sample(role).ToLine()));
         }
 
-        JoinFile[] files = [.. File.ReadLines(path).Select(JoinFile.Parse)];
-        Assert.Equal(Enum.GetValues<MachineRole>(), files.Select(static file => file.Role));
-        foreach (JoinFile file in files)
+        string[] lines = File.ReadAllLines(path);
+        Assert.Equal(Enum.GetValues<MachineRole>().Length, lines.Length);
+        foreach ((string line, MachineRole role) in lines.Zip(Enum.GetValues<MachineRole>()))
         {
-            Assert.Equal(Sample(file.Role).ToLine(), file.ToLine());
+            if (JsonNode.Parse(line)!["tokens"] is null)
+            {
+                Assert.Equal(Sample(role).ToLine(), JoinFile.Parse(line).ToLine());
+            }
+            else
+            {
+                // Before version 3, a file had a list of access tokens. The cluster keeps those now.
+                string refusal = Assert.Throws<UsageException>(() => JoinFile.Parse(line)).Message;
+                Assert.Contains("get a new file with 'diststore join-file'", refusal, StringComparison.Ordinal);
+            }
         }
     }
 
     private static JoinFile Sample(MachineRole role)
     {
-        string tokens = TokenList.Empty.Add(name: "admin", role: "admin", Token, prefix: null).Text;
         string? adminToken = role == MachineRole.Node ? Token : null;
-        return new JoinFile(role, Addresses, Key, tokens, adminToken, RedisPort: 6390, RedisLocalCachePort: 6391);
+        return new JoinFile(role, Addresses, Key, adminToken, RedisPort: 6390, RedisLocalCachePort: 6391);
     }
 }

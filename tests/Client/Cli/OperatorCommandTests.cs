@@ -205,7 +205,8 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Equal(
             (
                 2,
-                "CRITICAL: writes are refused: the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node.\n"
+                "CRITICAL: writes are refused: the masters hold as much as Data:MaxBytes allows: "
+                    + "delete keys, or raise it with 'diststore config set'.\n"
             ),
             Said(await CliRun.OfAsync(_server, "check"))
         );

@@ -1,9 +1,7 @@
 using System.Globalization;
 using System.Net;
-using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using Diststore.Cli.Invocation;
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
@@ -638,11 +636,8 @@ public sealed partial class RedisImportTests
         await SendAsync(redis.Port, "AUTH secret/1", "SET a 1");
         await File.WriteAllTextAsync(folder["source"], "secret/1\n");
         await File.WriteAllTextAsync(folder["target"], "secret2\n");
-        string hash = Convert.ToHexStringLower(SHA256.HashData("secret2"u8));
-        await File.WriteAllTextAsync(folder["tokens"], $"ops write {hash}\n");
-        File.SetUnixFileMode(folder["tokens"], UnixFileMode.UserRead | UnixFileMode.UserWrite);
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(options =>
-            options.TokensFile = TokensFile.Open(folder["tokens"])
+            options.UseTokens(TestConfiguration.Line("ops", "write", "secret2"))
         );
         string source = $"127.0.0.1:{tlsPort} --ca-file {files.Authorities.Path}";
         string target = $"127.0.0.1:{node.RedisPort} --replace";

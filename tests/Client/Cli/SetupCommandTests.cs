@@ -6,13 +6,12 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests.Cli;
 
-/// <summary>The commands init, join, join-file and token, with folders as machines and a fake server.</summary>
+/// <summary>The commands init, join and join-file, with folders as machines and a fake server.</summary>
 public sealed class SetupCommandTests : IDisposable
 {
     // The ports between nodes are fixed, so these tests have addresses of their own.
@@ -60,6 +59,8 @@ public sealed class SetupCommandTests : IDisposable
             Assert.Equal(Read("a", "ca.pem"), Read(machine, "ca.pem"));
             Assert.True(File.GetUnixFileMode(PathOf(machine, "ca.pem")).HasFlag(UnixFileMode.OtherRead));
             Assert.True(SettingsOf(machine).RequiresTls);
+            Assert.Equal("true", SettingsOf(machine).Text["Security:RequireTokens"], ignoreCase: true);
+            Assert.False(File.Exists(PathOf(machine, "secrets/tokens")));
         }
 
         Assert.Equal(["http://127.3.1.4:8181", $"https://{A}:8444"], SettingsOf("small").Urls.Take(2));
@@ -155,6 +156,40 @@ public sealed class SetupCommandTests : IDisposable
     }
 
     [SkippableFact]
+    public async Task An_unlisted_machine_becomes_a_full_node_only_on_request()
+    {
+        await InitAsync();
+        string[] join = ["join", "-", "--address", "127.3.1.5"];
+        await FailAsync("web", await JoinFileAsync(), "not among the listed.*--gateway.*--full-node", join);
+        await FailAsync("web", await JoinFileAsync("--gateway"), "--full-node needs", [.. join, "--full-node"]);
+
+        await SucceedAsync("web", await JoinFileAsync(), [.. join, "--full-node"]);
+        Assert.Equal(MachineRole.Node, SettingsOf("web").Role);
+        await SucceedAsync("web", await JoinFileAsync(), "join", "-", "--update");
+    }
+
+    [SkippableFact]
+    public async Task The_error_for_a_wrong_role_names_all_files_of_the_machine()
+    {
+        await InitAsync();
+        CliRun run = await RunAsync("a", await JoinFileAsync("--gateway"), "join", "-");
+
+        string secrets = PathOf("a", "secrets");
+        Assert.Contains($"all files in {secrets}", run.Error, StringComparison.Ordinal);
+        Assert.All(FilesOf("a").Keys.Where(file => Path.GetDirectoryName(file) != secrets), file =>
+            Assert.Contains(file, run.Error, StringComparison.Ordinal)
+        );
+    }
+
+    [SkippableFact]
+    public async Task A_first_init_points_to_tokens_and_backups()
+    {
+        CliRun init = await InitAsync();
+
+        Assert.Matches("(?s)secrets/admin-token.*diststore token create.*diststore backup", init.Error);
+    }
+
+    [SkippableFact]
     public async Task A_wrong_key_sets_up_nothing_unless_another_node_accepts_it()
     {
         await InitAsync();
@@ -200,15 +235,6 @@ public sealed class SetupCommandTests : IDisposable
     }
 
     [SkippableFact]
-    public async Task A_token_is_not_reported_as_revoked_while_the_node_ignores_the_file()
-    {
-        await InitAsync();
-        await SucceedAsync("a", "", "token", "create", "shop", "--role", "write");
-        Daemon.Refuse();
-        await FailAsync("a", "", "Nothing was changed", "token", "revoke", "shop");
-    }
-
-    [SkippableFact]
     public async Task A_second_command_cannot_change_a_locked_folder_and_a_later_one_removes_what_a_killed_one_left()
     {
         await InitAsync();
@@ -224,16 +250,14 @@ public sealed class SetupCommandTests : IDisposable
     }
 
     [SkippableFact]
-    public async Task Only_an_update_changes_tokens_and_addresses_and_it_keeps_all_other_settings()
+    public async Task Only_an_update_changes_the_admin_token_and_addresses_and_it_keeps_all_other_settings()
     {
         await SucceedAsync("a", "", "init", A);
-        await SucceedAsync("a", "", "token", "create", "old", "--role", "read");
-        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B, "--full-node");
         string settings = Read("b", "diststore.json")
             .Replace("\"Data\": {", "// ö\n\"Data\": { \"MaxBytes\": \"1 GiB\",");
         await File.WriteAllTextAsync(PathOf("b", "diststore.json"), settings);
-        await SucceedAsync("a", "", "token", "revoke", "old");
-        await SucceedAsync("a", "", "token", "create", "new", "--role", "write");
+        await new SettingsFolder(PathOf("a")).ReplaceAdminTokenAsync(JoinFile.NewSecret());
         await SucceedAsync("a", "", "init", A, B, C);
 
         Dictionary<string, string> before = FilesOf("b");
@@ -241,10 +265,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(before, FilesOf("b"));
 
         CliRun update = await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--update");
-        Assert.Matches(
-            $"^added the token new .*\nremoved the token old .*\nadded the address {B}\nadded the address {C}\n$",
-            update.Output
-        );
+        Assert.Equal($"added the address {B}\nadded the address {C}\nreplaced the admin token\n", update.Output);
         Assert.Equal(Read("a", "secrets/tokens"), Read("b", "secrets/tokens"));
         Assert.Equal(settings.Replace($"\"{A}\"", $"\"{A},{B},{C}\""), Read("b", "diststore.json"));
     }
@@ -259,29 +280,6 @@ public sealed class SetupCommandTests : IDisposable
         var text = new SettingsText(json);
         Assert.Equal(join, text["Cluster:Join"]);
         Assert.Equal("c", text.With("Cluster:Join", "c")["Cluster:Join"]);
-    }
-
-    [SkippableFact]
-    public async Task The_servers_accept_new_tokens_and_the_admin_token_cannot_be_revoked()
-    {
-        await InitAsync();
-        CliRun first = await SucceedAsync("a", "", "token", "create", "shop", "--role", "write", "--prefix", "a b/%");
-        await SucceedAsync("a", "", "token", "create", "shop", "--role", "read");
-        Assert.Contains($"| ssh {C} diststore join --update --directory ", first.Error, StringComparison.Ordinal);
-        TokensFile.Open(PathOf("a", "secrets/tokens")); // throws if a server would refuse the file
-        Assert.Contains($"shop write {TokenList.HashOf(first.Output.Trim())} a%20b/%25\n", Read("a", "secrets/tokens"));
-
-        await FailAsync("a", "", "which commands and upgrades need", "token", "revoke", "admin");
-        await FailAsync("a", "", "name one of these tokens by its id", "token", "revoke", "shop");
-        await FailAsync("a", "", "no token has this name or id. See", "token", "revoke", first.Output.Trim());
-        await SucceedAsync("a", "", "token", "revoke", TokenList.HashOf(first.Output.Trim())[..8]);
-        Assert.Matches(
-            "^admin\tadmin\t.{8}\t\nshop\tread\t.{8}\t\n$",
-            (await SucceedAsync("a", "", "token", "list")).Output
-        );
-
-        await File.AppendAllLinesAsync(PathOf("a", "secrets/tokens"), Enumerable.Repeat("#", TokensFile.MaxLines - 2));
-        await FailAsync("a", "", "at most 1000 lines", "token", "create", "more", "--role", "read");
     }
 
     [SkippableFact]
@@ -344,7 +342,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Matches("(?s)ssh -L 8181:.*redis-cli --tls --cacert", init.Error);
         AssertCertified("a", A, "first", "localhost", "127.0.0.1");
 
-        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B, "--full-node");
         await File.WriteAllTextAsync(PathOf("b", "diststore.json"), Read("b", "diststore.json").Replace(B, C));
         await SucceedAsync("b", "", "init");
         AssertCertified("b", C);
@@ -377,7 +375,7 @@ public sealed class SetupCommandTests : IDisposable
     public async Task The_join_file_of_a_cluster_without_TLS_allows_plain_clients_anywhere()
     {
         await SucceedAsync("a", "", "init", A, "--no-tls");
-        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B);
+        await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B, "--full-node");
         Assert.Equal("Anywhere", SettingsOf("b").Text["Security:PlainClients"]);
         Assert.Equal([$"http://{B}:8181", $"http://{A}:8181"], SettingsOf("b").Urls);
     }

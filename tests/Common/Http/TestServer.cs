@@ -7,6 +7,7 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Http;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Hosting.Server.Features;
@@ -41,6 +42,8 @@ public sealed class TestServer : IAsyncDisposable
     internal TestLog Log { get; }
 
     public IServiceProvider Services => _app.Services;
+
+    public ConfigurationCopy Configuration => Services.GetRequiredService<ConfigurationCopy>();
 
     public int Port { get; }
 

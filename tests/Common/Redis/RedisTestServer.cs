@@ -16,6 +16,7 @@ using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Tests.Common.Http;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -53,6 +54,8 @@ internal sealed class RedisTestServer(
     public required MasterRegistry Registry { get; init; }
 
     public IServiceProvider Services => app.Services;
+
+    public ConfigurationCopy Configuration => RedisServices.Configuration;
 
     public RedisServices RedisServices => Services.GetRequiredService<RedisServices>();
 
@@ -111,10 +114,15 @@ internal sealed class RedisTestServer(
                 requiresTls,
                 announced
             );
-            builder.ListenForRedis(port, _ => store?.Invoke(node) ?? node, allowsFlush);
+            builder.ListenForRedis(port, _ => store?.Invoke(node) ?? node);
         }
 
         WebApplication app = builder.Build();
+        if (allowsFlush)
+        {
+            app.Services.GetRequiredService<ConfigurationCopy>().Change("Redis:AllowFlush=true");
+        }
+
         await app.StartAsync();
         return new RedisTestServer(app, node, time, memory, log) { Registry = (MasterRegistry)transport.Registry };
     }

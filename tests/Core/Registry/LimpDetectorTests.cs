@@ -28,7 +28,7 @@ public sealed class LimpDetectorTests
     public LimpDetectorTests()
     {
         var log = new MasterRegistryLog(NullLogger.Instance, new EventRecorder("c", _events.Add));
-        _detector = new LimpDetector(log, new RegistrySettings());
+        _detector = new LimpDetector(log, static () => new RegistrySettings());
         Run(1); // shows where the log ends
     }
 

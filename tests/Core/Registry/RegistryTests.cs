@@ -328,12 +328,7 @@ public sealed partial class RegistryTests
             .Unwrap();
 
     private MasterRegistry Begin(TimeSpan grace = default, int minInSync = 1, ILogger<MasterRegistry>? log = null) =>
-        new(
-            _nodes,
-            _nodes,
-            _time,
-            new Random(1),
-            log ?? NullLogger<MasterRegistry>.Instance,
+        new(_nodes, _nodes, _time, new Random(1), log ?? NullLogger<MasterRegistry>.Instance, () =>
             new RegistrySettings(minInSync, grace)
         );
 }

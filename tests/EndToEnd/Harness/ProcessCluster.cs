@@ -96,6 +96,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
             $"Silo:Port={ports[1]}",
             $"Silo:GatewayPort={ports[2]}",
             $"Multicast:Port={ports[3]}",
+            $"Security:AllowInsecure={shape.Lan is not null}", // otherwise HTTP without tokens stays on loopback
             .. shape.Settings,
         ];
         (_http, _nodeSettings) = (http, settings);
@@ -152,7 +153,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
         string id = $"test-{Guid.NewGuid():N}";
         SeparateVoter? voter =
             shape.HasSeparateVoter || shape.Nodes == 2
-                ? await SeparateVoter.StartAsync(NetworkOf(shape), id, shape.Key)
+                ? await SeparateVoter.StartAsync(NetworkOf(shape), id, shape.Key, shape.Settings)
                 : null;
         var cluster = new ProcessCluster(shape, id, voter);
         try

@@ -1,6 +1,9 @@
 using System.Net;
+using Diststore.Core.Model.Configuration;
 using Diststore.Server.Hosting;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Server.Settings.Sections;
+using Diststore.Silo.Configuration;
 using Diststore.Silo.Voters;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -21,7 +24,7 @@ internal sealed class SeparateVoter : IDisposable
     private readonly IReadOnlyList<string> _command;
     private ChildProcess? _process;
 
-    private SeparateVoter(NetworkNamespace? network, string clusterId, string? key)
+    private SeparateVoter(NetworkNamespace? network, string clusterId, string? key, IEnumerable<string> settings)
     {
         Address = $"{network?.Address ?? IPAddress.Loopback}:{Ports.Free(1, [IPAddress.Loopback])[0]}";
         string[] command =
@@ -32,6 +35,7 @@ internal sealed class SeparateVoter : IDisposable
             Address,
             Folder,
             clusterId,
+            string.Join(';', settings),
             .. key is null ? Array.Empty<string>() : [key],
         ];
         _command = network?.Wrap(command) ?? command;
@@ -42,10 +46,15 @@ internal sealed class SeparateVoter : IDisposable
 
     private string Folder => Path.Combine(_directory.Path, "state");
 
-    /// <summary>Starts a voter and waits until it answers.</summary>
-    public static async Task<SeparateVoter> StartAsync(NetworkNamespace? network, string clusterId, string? key)
+    /// <summary>Starts a voter and waits until it answers. It founds an open cluster with the settings.</summary>
+    public static async Task<SeparateVoter> StartAsync(
+        NetworkNamespace? network,
+        string clusterId,
+        string? key,
+        params IEnumerable<string> settings
+    )
     {
-        var voter = new SeparateVoter(network, clusterId, key);
+        var voter = new SeparateVoter(network, clusterId, key, settings);
         try
         {
             await voter.RunAsync();
@@ -63,7 +72,18 @@ internal sealed class SeparateVoter : IDisposable
     /// </summary>
     public static async Task RunProgramAsync(string[] args)
     {
-        var options = new VoterOptions(IPEndPoint.Parse(args[0]), [args[0]], args[1], args[3..]);
+        var local = new ConfigurationChange
+        {
+            Settings = args[3]
+                .Split(';')
+                .Select(static setting => setting.Split('=', 2))
+                .Where(static pair => ClusterSettings.Default.Values.ContainsKey(pair[0]))
+                .ToDictionary(static pair => pair[0], static pair => pair[1]),
+        };
+        var options = new VoterOptions(IPEndPoint.Parse(args[0]), [args[0]], args[1], args[4..])
+        {
+            ReadOffer = () => new FoundingOffer(Argument, RequiresTokens: false, local, Saved: null),
+        };
         var settings = new VoterSettings { Node = { Name = Argument }, Cluster = { Id = args[2] } };
         await using VoterProcess voter = await VoterProcess.StartAsync(options, settings, NullLoggerFactory.Instance);
         await voter.JoinAsync(static _ => { }, CancellationToken.None);

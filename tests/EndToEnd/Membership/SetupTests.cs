@@ -37,7 +37,7 @@ public sealed class SetupTests : IDisposable
 
         printed = await RunAsync(
             "b",
-            "diststore join-file --directory a | diststore join - --address 127.3.2.2 --name a",
+            "diststore join-file --directory a | diststore join - --address 127.3.2.2 --name a --full-node",
             2
         );
         Assert.Contains("has a node named a already", printed);
@@ -48,7 +48,9 @@ public sealed class SetupTests : IDisposable
     {
         await SetUpAsync("a", "diststore init 127.3.2.1 --name a");
         await RunAsync("a", "diststore put greeting hello");
-        Assert.Contains("waits for 127.3.2.2 and 127.3.2.3", await RunAsync("a", $"diststore init {Three}"));
+        string printed = await RunAsync("a", $"diststore init {Three}");
+        Assert.Contains("waits for 127.3.2.2 and 127.3.2.3", printed);
+        Assert.DoesNotContain("refused", printed);
         const string Join = "diststore join-file --directory a | diststore join -";
         await Task.WhenAll(
             SetUpAsync("b", $"{Join} --address 127.3.2.2 --name b"),

@@ -133,7 +133,7 @@ public sealed partial class RunbookTests
                 order,
             ]
         );
-        Assert.True(await run.WaitForExitAsync(TimeSpan.FromMinutes(20)) == 0, run.Tail(150));
+        Assert.True(await run.WaitForExitAsync(TimeSpan.FromMinutes(35)) == 0, run.Tail(150));
 
         var wrong = shown
             .Select(static step => (step.Block, Output: File.ReadAllText($"{step.Step}.out")))

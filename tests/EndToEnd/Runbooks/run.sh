@@ -22,6 +22,8 @@ work=/mnt base=/
 . "$root/tests/EndToEnd/Runbooks/counter.sh"
 # shellcheck source=tests/EndToEnd/Runbooks/capture.sh
 . "$root/tests/EndToEnd/Runbooks/capture.sh"
+# shellcheck source=tests/EndToEnd/Runbooks/configuration.sh
+. "$root/tests/EndToEnd/Runbooks/configuration.sh"
 # Everything else ends with the namespaces.
 trap '(($? == 0)) || tail -n 12 "$work"/*/var/log/diststore/*.log' EXIT
 address=([hub]=10.0.0.1 [a]=10.0.0.11 [b]=10.0.0.12 [c]=10.0.0.13 [d]=10.0.0.14 [e]=10.0.0.15)
@@ -192,9 +194,15 @@ prepare() {
   case $1 in
     move-from-redis) start_redis ;;
     connect-programs) boot proxy ;;
-    replace-a-dead-machine) lose b ;;
+    replace-a-dead-machine)
+      outdate_join_file
+      lose b
+      ;;
     turn-on-tls) set_up_without_tls ;;
-    back-up-and-restore) redis_on_a rpush jobs:mail {1..3000} ;; # a list that needs pages
+    back-up-and-restore)
+      redis_on_a rpush jobs:mail {1..3000} # a list that needs pages
+      leaked=$(on a diststore token create leaked --role read)
+      ;;
     lost-writes) quarantine_store ;;
     upgrade)
       [[ $(redis_on_a lindex jobs:mail 2999) == 3000 ]] || fail "the list was not recovered"
@@ -211,6 +219,16 @@ prepare() {
   esac
 }
 
+# prepare_block FILE: does what has happened in the middle of a page.
+prepare_block() {
+  case ${1##*/}:$(<"$1") in
+    *.replace-a-dead-machine.*'diststore join -'*) on b diststore join - <"$work/old.join" ;; # the block repeats it
+    *new/a-key.pem*) add_certificate ;; # not earlier, because the page replaces the CA first
+    *'token recover'*) lose_admin_tokens ;;
+    *'backup --verify'*) revoke "$leaked" ;; # the backup and the export are older than this
+  esac
+}
+
 # finish PAGE: tests what the page has set up, and what it describes without a block.
 finish() {
   case $1 in
@@ -220,6 +238,14 @@ finish() {
       test_gateway_failures
       stop_gateways
       ;;
+    replace-a-dead-machine) test_replaced_machine ;;
+    rotate-secrets) keeps_configuration a b c ;;
+    back-up-and-restore)
+      keeps_configuration a b c
+      has "$(on a diststore config apply /var/backups/diststore/cluster.conf)" "skipped the token leaked"
+      keeps_configuration a
+      ;;
+    lost-masters) keeps_configuration b ;; # after "voters new", and an election that the admin token has forced
     turn-on-tls) on a diststore backup /var/tmp/ ;;
     grow)
       stop_counter
@@ -239,7 +265,7 @@ run_block() {
     --command 'stty cols 130; cd; timeout --foreground 300 bash -leo pipefail /run/step' /dev/null </dev/null >"$1.out" 2>&1 ||
     { tail -n 20 "$1.out"; fail "${1##*/}"; }
   echo "${1##*/}: $((SECONDS - began)) s"
-  if grep -q 'token create .* --role write' "$1"; then token=$(tr -d '\r' <"$1.out" | grep -Ex '[A-Za-z0-9_=-]{40,}'); fi
+  if grep -q 'token create .* --role write' "$1"; then token=$(tr '\r' '\n' <"$1.out" | grep -Ex '[A-Za-z0-9_=-]{40,}'); fi
 }
 
 # run_page PAGE: runs the blocks of a page in the order in which they are written.
@@ -248,8 +274,7 @@ run_page() {
   step "$1"
   prepare "$1"
   for block in "$steps"/*."$1".*; do
-    # Not earlier, because the page replaces the CA first.
-    if grep -q 'new/a-key.pem' "$block"; then add_certificate; fi
+    prepare_block "$block"
     run_block "$block"
     # The first block has restarted the single node. The others must not disturb its clients.
     if [[ $1 == grow && ! $counter ]]; then

@@ -8,6 +8,8 @@ namespace Diststore.EndToEnd.Tests.Security;
 /// <summary>Tokens at a real node and at real gateways.</summary>
 public sealed class AccessTests : IDisposable
 {
+    private const string Reason = "the cluster has access tokens, but this process requires none";
+
     private readonly TempDirectory _directory = new();
     private readonly int[] _ports = Ports.Free(5, [IPAddress.Loopback]);
     private readonly ChildProcess _silo;
@@ -42,7 +44,7 @@ public sealed class AccessTests : IDisposable
     [Fact, Trait("Category", "nightly")]
     public async Task An_access_token_allows_the_same_at_a_node_and_at_a_gateway()
     {
-        using ChildProcess gateway = StartGateway($"--Diststore:Security:TokensFile={TokensFile}");
+        using ChildProcess gateway = StartGateway("--Diststore:Security:RequireTokens=true");
         foreach (
             (string name, int port, ChildProcess process) in new[]
             {
@@ -58,7 +60,7 @@ public sealed class AccessTests : IDisposable
                 Eventually.Timeout,
                 () => process.Tail()
             );
-            foreach (AccessToken token in AccessMatrix.Tokens)
+            foreach (MatrixToken token in AccessMatrix.Tokens)
             {
                 string? problem = await AccessMatrix.RunAsync(token, "127.0.0.1", port);
                 Assert.True(problem is null, $"{name}: {problem}\n{_silo.Tail()}\n{gateway.Tail()}");
@@ -71,7 +73,6 @@ public sealed class AccessTests : IDisposable
     [Fact, Trait("Category", "long")]
     public async Task A_gateway_without_access_tokens_serves_no_data_if_the_nodes_have_some()
     {
-        const string Reason = "the nodes require access tokens and it has none";
         int redisPort = Ports.Free(1, [IPAddress.Loopback])[0];
         using ChildProcess gateway = StartGateway($"--Diststore:Redis:Port={redisPort}");
         using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
@@ -107,21 +108,7 @@ public sealed class AccessTests : IDisposable
         await WaitForLineAsync(gateway, Reason);
         await WaitForWarningOfCheckAsync(gateway, _ports[0], "--token-file", WriteAdminToken());
         using var node = new HttpApi(IPAddress.Loopback, _ports[0], token: AccessMatrix.Tokens[^1].Text);
-        Assert.Matches("(?s)\"ready\":false.*serves no data", (await node.FetchAsync("/v1/cluster")).Text);
-    }
-
-    [Fact, Trait("Category", "long")]
-    public async Task A_gateway_that_may_be_open_warns_if_the_nodes_have_access_tokens()
-    {
-        using ChildProcess gateway = StartGateway("--Diststore:Security:AllowOpenGateway=true");
-        await WaitForLineAsync(gateway, "it requires no access token, but nodes do.");
-        await WaitForWarningOfCheckAsync(gateway, _ports[4]);
-
-        // The gateway lets everyone pass, but nodes check the access tokens of operators themselves.
-        using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
-        Answer refused = await http.SendAsync(HttpMethod.Post, "/v1/cluster/step-down?node=guarded");
-        Assert.Equal(403, refused.Status);
-        Assert.Contains("the nodes do not accept this access token", refused.Text, StringComparison.Ordinal);
+        Assert.Matches("(?s)\"ready\":false.*serves no client", (await node.FetchAsync("/v1/cluster")).Text);
     }
 
     private Task WaitForWarningOfCheckAsync(ChildProcess gateway, int port, params string[] arguments) =>
@@ -132,14 +119,7 @@ public sealed class AccessTests : IDisposable
                     _directory.Path,
                     [.. Programs.Cli, "check", "--masters", "1", "--url", $"http://127.0.0.1:{port}", .. arguments]
                 );
-                return
-                    code == 1
-                    && said.Contains(
-                        ": it requires no access token, but these nodes do: guarded",
-                        StringComparison.Ordinal
-                    )
-                    ? null
-                    : $"{code} {said}";
+                return code == 1 && said.Contains(Reason, StringComparison.Ordinal) ? null : $"{code} {said}";
             },
             Eventually.Timeout,
             () => gateway.Tail()

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Server.Access;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -8,7 +7,7 @@ using Diststore.Tests.Common.Http;
 namespace Diststore.Server.Tests.Access;
 
 /// <summary>The lines of the audit log.</summary>
-public sealed class AuditTests : IDisposable
+public sealed class AuditTests
 {
     // Event ids of the log.
     private const int Served = 1030;
@@ -18,12 +17,11 @@ public sealed class AuditTests : IDisposable
     private const string Json = "Content-Type: application/json\r\n";
 
     private readonly TestTime _time = new();
-    private readonly TokenFileFolder _folder = new(
-        TokenFileFolder.Line("ann", "admin", "token-one"),
-        TokenFileFolder.Line("bob", "write", "token-two") + " b/"
-    );
-
-    public void Dispose() => _folder.Dispose();
+    private static readonly string[] Tokens =
+    [
+        TestConfiguration.Line("ann", "admin", "token-one"),
+        TestConfiguration.Line("bob", "write", "token-two") + " b/",
+    ];
 
     [Fact]
     public async Task Administrative_requests_have_a_line()
@@ -206,9 +204,12 @@ public sealed class AuditTests : IDisposable
 
     private Task<TestServer> StartAsync(bool auditsWrites = false)
     {
-        TokensFile file = TokensFile.Open(_folder.File);
         return TestServer.StartAsync(
-            options => (options.TokensFile, options.AuditsWrites) = (file, auditsWrites),
+            options =>
+            {
+                options.UseTokens(Tokens);
+                options.AuditsWrites = auditsWrites;
+            },
             _time
         );
     }

@@ -9,7 +9,7 @@ public sealed class DashboardTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
+        _server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"));
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 

@@ -23,7 +23,6 @@ public sealed class EndpointTests : IAsyncLifetime
         "/ui/{key}",
     ];
 
-    private readonly TokenFileFolder _folder = new(AccessMatrix.FileLines);
     private TestServer _server = null!;
 
     private IEnumerable<Operation> Operations =>
@@ -38,11 +37,7 @@ public sealed class EndpointTests : IAsyncLifetime
 
     public async Task InitializeAsync() => _server = await TestServer.StartAsync(UseTokens);
 
-    public async Task DisposeAsync()
-    {
-        await _server.DisposeAsync();
-        _folder.Dispose();
-    }
+    public async Task DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Each_endpoint_refuses_a_request_without_a_token_or_is_listed_as_open()
@@ -116,7 +111,7 @@ public sealed class EndpointTests : IAsyncLifetime
     public async Task The_case_and_a_final_slash_count(string method, string target, int status) =>
         Assert.Equal(status, (await _server.SendAsync(method, target, "Authorization: Bearer admin\r\n")).Status);
 
-    private void UseTokens(ServerOptions options) => options.TokensFile = TokensFile.Open(_folder.File);
+    private static void UseTokens(ServerOptions options) => options.UseTokens(AccessMatrix.FileLines);
 
     private sealed record Operation(string Method, string Path, RouteEndpoint Endpoint);
 }

@@ -349,8 +349,10 @@ public sealed class NoiseTests(ITestOutputHelper output)
     private static async Task<TestServer> StartAsync()
     {
         TestServer server = await TestServer.StartAsync(static options =>
-            (options.MaxValueBytes, options.Tokens) = (MaxValueBytes, ["t"])
-        );
+        {
+            options.MaxValueBytes = MaxValueBytes;
+            options.UseAdminTokens("t");
+        });
         // Streams end as soon as they have sent what there is.
         server.Store.Changes = static query =>
             query.Wait > TimeSpan.Zero

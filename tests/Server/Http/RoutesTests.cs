@@ -7,6 +7,7 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;
@@ -329,7 +330,7 @@ public sealed class RoutesTests : IAsyncLifetime
         var description = new Description(text);
         await _server.SendAsync("PUT", "/v1/kv/other", body: "v");
         JsonElement paths = JsonDocument.Parse(text).RootElement.GetProperty("paths");
-        Assert.Equal(30, paths.EnumerateObject().Count());
+        Assert.Equal(31, paths.EnumerateObject().Count());
         foreach (JsonProperty path in paths.EnumerateObject())
         {
             string target =
@@ -355,7 +356,7 @@ public sealed class RoutesTests : IAsyncLifetime
     [Fact]
     public async Task Only_health_checks_and_the_description_need_no_token()
     {
-        await using TestServer guarded = await TestServer.StartAsync(options => options.Tokens = ["one", "two"]);
+        await using TestServer guarded = await TestServer.StartAsync(options => options.UseAdminTokens("one", "two"));
         foreach (string target in new[] { "/get/k", "/v1/kv/k", "/v1/cluster", "/list", "/nothing" })
         {
             foreach (

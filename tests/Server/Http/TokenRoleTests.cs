@@ -1,4 +1,3 @@
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -7,25 +6,20 @@ namespace Diststore.Server.Tests.Http;
 /// <summary>Routes, the roles that they require, and the keys that an access token's prefix allows.</summary>
 public sealed class TokenRoleTests : IAsyncLifetime
 {
-    private readonly TokenFileFolder _folder = new(AccessMatrix.FileLines);
     private TestServer _server = null!;
 
     public static TheoryData<int> Tokens => [.. Enumerable.Range(0, AccessMatrix.Tokens.Count)];
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File));
+        _server = await TestServer.StartAsync(options => options.UseTokens(AccessMatrix.FileLines));
 
-    public async Task DisposeAsync()
-    {
-        await _server.DisposeAsync();
-        _folder.Dispose();
-    }
+    public async Task DisposeAsync() => await _server.DisposeAsync();
 
     [Theory, Trait("Category", "long")]
     [MemberData(nameof(Tokens))]
     public async Task A_token_allows_only_what_its_role_and_its_prefix_include(int token)
     {
-        AccessToken used = AccessMatrix.Tokens[token];
+        MatrixToken used = AccessMatrix.Tokens[token];
         var description = new Description((await _server.SendAsync("GET", "/openapi/v1.json")).Body);
         Assert.Null(
             await AccessMatrix.RunAsync(used, "127.0.0.1", _server.Port, (request, status, headers, body) =>

@@ -20,7 +20,7 @@ public sealed class TraceTests
                 names[$"{activity.TraceId}"] = activity.Recorded ? activity.DisplayName : null,
         };
         ActivitySource.AddActivityListener(listener);
-        await using TestServer server = await TestServer.StartAsync(static options => options.Tokens = ["one"]);
+        await using TestServer server = await TestServer.StartAsync(static options => options.UseAdminTokens("one"));
         Assert.NotNull(await NameAsync("/v1/kv/k", "one", 404));
         Assert.Null(await NameAsync("/v1/kv/k", "two", 401));
         Assert.Null(await NameAsync("/v1/kv/%", "two", 401));

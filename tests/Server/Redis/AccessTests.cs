@@ -1,7 +1,8 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Server.Access;
+using Diststore.Server.Connections;
 using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -11,18 +12,17 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Diststore.Server.Tests.Redis;
 
 /// <summary>Tokens, the audit log, TLS and browsers.</summary>
-public sealed class AccessTests : IDisposable
+public sealed class AccessTests
 {
     private const int Served = 1030; // event ids of the log
     private const int Refused = 1031;
 
-    private readonly TokenFileFolder _tokens = new(
-        TokenFileFolder.Line("reader", "read", "r"),
-        TokenFileFolder.Line("shop", "write", "s") + " shop/",
-        TokenFileFolder.Line("root", "admin", "a")
-    );
-
-    public void Dispose() => _tokens.Dispose();
+    private static readonly string[] Tokens =
+    [
+        TestConfiguration.Line("reader", "read", "r"),
+        TestConfiguration.Line("shop", "write", "s") + " shop/",
+        TestConfiguration.Line("root", "admin", "a"),
+    ];
 
     [Fact]
     public async Task A_token_gives_its_role_and_its_prefix()
@@ -80,10 +80,8 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task A_token_for_the_prefix_of_a_database_owns_all_its_keys()
     {
-        using var tokens = new TokenFileFolder(TokenFileFolder.Line("cache", "write", "c") + " redis/1/");
-        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
-            options.TokensFile = TokensFile.Open(tokens.File)
-        );
+        string[] tokens = [TestConfiguration.Line("cache", "write", "c") + " redis/1/"];
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options => options.UseTokens(tokens));
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal(
@@ -214,20 +212,73 @@ public sealed class AccessTests : IDisposable
     [Fact]
     public async Task Only_the_connections_of_a_revoked_token_are_closed()
     {
-        TokensFile file = TokensFile.Open(_tokens.File);
-        await using RedisTestServer server = await RedisTestServer.StartAsync(options => options.TokensFile = file);
+        await using RedisTestServer server = await StartAsync();
         using Wire revoked = await server.ConnectAsync(),
             other = await server.ConnectAsync();
         await Task.WhenAll(revoked.AskAsync("AUTH s"), other.SendAsync("AUTH s", "AUTH r"));
 
-        _tokens.Replace(TokenFileFolder.Line("reader", "read", "r"));
-        var time = new TestTime();
-        file.Reload(time);
-        time.AdvanceSeconds(1);
-        file.Reload(time);
+        server.Configuration.Change(Tokens[0], Tokens[2]);
 
         Assert.Null(await revoked.ReadAsync());
         Assert.Equal("+PONG", await other.AskAsync("PING"));
+    }
+
+    [Theory]
+    [InlineData(TokenRole.Metrics)]
+    [InlineData(TokenRole.Admin + 1)] // of a later release
+    public async Task Other_roles_cannot_log_in(TokenRole role)
+    {
+        await using RedisTestServer server = await StartAsync();
+        ClusterConfiguration next = server.Configuration.Current.With(Tokens[0], Tokens[2]);
+        next.Tokens[0] = next.Tokens[0] with { Role = role };
+        server.Configuration.Adopt(next);
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(
+            ["-WRONGPASS", "-WRONGPASS", "-NOAUTH", "-NOAUTH", "+OK"],
+            await CodesAsync(client, "AUTH r", "HELLO 3 AUTH reader r", "GET a", "INFO", "AUTH a")
+        );
+    }
+
+    [Fact]
+    public async Task A_client_waits_for_the_first_configuration_but_not_forever()
+    {
+        var time = new TestTime();
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            static options => options.UseTokens(),
+            portTime: time
+        );
+        using Wire early = await server.ConnectAsync();
+        Task<string?> refusal = early.ReadAsync();
+        await time.AdvanceUntilAsync(() => Task.FromResult(refusal.IsCompleted));
+        Assert.StartsWith("-LOADING", await refusal, StringComparison.Ordinal);
+
+        var connections = server.Services.GetRequiredService<ConnectionLimit>();
+        early.Dispose();
+        await Eventually.TrueAsync(() => connections.OpenConnections.Length == 0);
+        using Wire client = await server.ConnectAsync();
+        await client.WriteAsync(Wire.Encode("AUTH a"));
+        await Eventually.TrueAsync(() => connections.OpenConnections.Length > 0);
+        server.Configuration.Change(Tokens);
+
+        Assert.Equal("+OK", await client.ReadAsync());
+    }
+
+    [Fact]
+    public async Task An_open_connection_follows_the_settings_for_scripts_and_flushes()
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        string sha = await client.AskAsync("SCRIPT LOAD return(1)");
+        string[] commands = ["EVAL return(1) 0", "EVAL_RO return(1) 0", $"EVALSHA {sha} 0", "FLUSHALL"];
+        Assert.Equal([":1", ":1", ":1", "-ERR"], await CodesAsync(client, commands));
+
+        server.Configuration.Change("Redis:Scripts=false", "Redis:AllowFlush=true");
+        Assert.Equal(["-NOPERM", "-NOPERM", "-NOPERM", "+OK"], await CodesAsync(client, commands));
+        Assert.Equal(["+OK", "-NOPERM", "-EXECABORT"], await CodesAsync(client, "MULTI", commands[0], "EXEC"));
+
+        server.Configuration.Change("Redis:Scripts=true", "Redis:AllowFlush=false");
+        Assert.Equal([":1", ":1", ":1", "-ERR"], await CodesAsync(client, commands));
     }
 
     [Fact]
@@ -320,8 +371,10 @@ public sealed class AccessTests : IDisposable
     private static async Task<IEnumerable<string>> CodesAsync(Wire client, params string[] commands) =>
         (await client.SendAsync(commands)).Select(static reply => reply.Split(' ')[0]);
 
-    private Task<RedisTestServer> StartAsync() =>
+    private static Task<RedisTestServer> StartAsync() =>
         RedisTestServer.StartAsync(options =>
-            (options.TokensFile, options.AuditsWrites) = (TokensFile.Open(_tokens.File), true)
-        );
+        {
+            options.UseTokens(Tokens);
+            options.AuditsWrites = true;
+        });
 }

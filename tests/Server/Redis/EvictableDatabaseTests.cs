@@ -3,6 +3,8 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
+using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
@@ -105,6 +107,38 @@ public sealed class EvictableDatabaseTests
         await server.Node.WriteAsync(new Write("b", new byte[100_000]));
         await TotalsAfterEvictionAsync(server, client);
         Assert.Equal(["a", "b"], await server.KeysAsync());
+    }
+
+    [Fact]
+    public async Task Eviction_follows_a_change_of_the_quota_and_of_the_databases()
+    {
+        var settings = new NodeSettings { Name = "" };
+        var configuration = new FakeNodeConfiguration(settings);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(services: usual =>
+            usual with
+            {
+                Configuration = configuration,
+            }
+        );
+        using Wire client = await server.ConnectAsync();
+        foreach (string key in (string[])["redis/3/old", "redis/1/old", "redis/1/new", "redis/3/new"])
+        {
+            await server.Node.WriteAsync(new Write(key, new byte[100_000]));
+        }
+
+        Assert.Equal(["redis/1/new", "redis/3/new", "redis/3/old"], await KeysAfterAsync(400_000, [1]));
+
+        // The oldest key lies before the progress that the former databases have made.
+        Assert.Equal(["redis/1/new", "redis/3/new"], await KeysAfterAsync(300_000, [1, 3]));
+        Assert.Equal(["redis/1/new", "redis/3/new"], await KeysAfterAsync(100_000, []));
+
+        async Task<string[]> KeysAfterAsync(long quota, int[] databases)
+        {
+            configuration.Settings = settings with { DataMaxBytes = quota, EvictableDatabases = databases };
+            await client.AskAsync("DEL absent"); // wakes the write loop
+            await TotalsAfterEvictionAsync(server, client);
+            return await server.KeysAsync();
+        }
     }
 
     private static Task<RedisTestServer> StartAsync() =>

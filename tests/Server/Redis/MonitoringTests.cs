@@ -3,7 +3,6 @@ using System.Text;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Redis.Commands;
-using Diststore.Server.Access;
 using Diststore.Server.Redis.Handlers;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
@@ -216,15 +215,16 @@ public sealed class MonitoringTests
     [Fact]
     public async Task A_token_sees_only_its_own_connections_commands_and_databases()
     {
-        using var tokens = new TokenFileFolder(
-            TokenFileFolder.Line("reader", "read", "r"),
-            TokenFileFolder.Line("shop", "write", "s") + " redis/1/",
-            TokenFileFolder.Line("root", "admin", "a")
-        );
+        string[] tokens =
+        [
+            TestConfiguration.Line("reader", "read", "r"),
+            TestConfiguration.Line("shop", "write", "s") + " redis/1/",
+            TestConfiguration.Line("root", "admin", "a"),
+        ];
 
         // The port's clock stands still. Otherwise a busy machine would make other commands slow too.
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            options => options.TokensFile = TokensFile.Open(tokens.File),
+            options => options.UseTokens(tokens),
             portTime: new TestTime { HasSystemTimers = true }
         );
         using Wire root = await server.ConnectAsync();

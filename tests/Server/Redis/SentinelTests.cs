@@ -1,7 +1,6 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -170,12 +169,9 @@ public sealed class SentinelTests
     [Fact]
     public async Task The_names_of_one_token_neither_displace_nor_reach_those_of_another()
     {
-        using var tokens = new TokenFileFolder(
-            TokenFileFolder.Line("reader", "read", "r"),
-            TokenFileFolder.Line("shop", "write", "s")
-        );
+        string[] tokens = [TestConfiguration.Line("reader", "read", "r"), TestConfiguration.Line("shop", "write", "s")];
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            options => options.TokensFile = TokensFile.Open(tokens.File),
+            options => options.UseTokens(tokens),
             store: node => _store = new SlowStore(node) { Locations = AtSecond },
             announced: Own
         );
@@ -250,12 +246,13 @@ public sealed class SentinelTests
     [Fact]
     public async Task Any_token_may_ask_and_subscribe_but_none_may_publish_an_event()
     {
-        using var tokens = new TokenFileFolder(
-            TokenFileFolder.Line("shop", "read", "s") + " shop/",
-            TokenFileFolder.Line("root", "admin", "a")
-        );
+        string[] tokens =
+        [
+            TestConfiguration.Line("shop", "read", "s") + " shop/",
+            TestConfiguration.Line("root", "admin", "a"),
+        ];
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            options => options.TokensFile = TokensFile.Open(tokens.File),
+            options => options.UseTokens(tokens),
             announced: Own
         );
         using Wire client = await server.ConnectAsync();

@@ -11,7 +11,6 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
-using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
@@ -767,12 +766,13 @@ public sealed class UnackedPopTests
     {
         const int Jobs = 200;
         var time = new TestTime();
-        using var tokens = new TokenFileFolder(
-            TokenFileFolder.Line("workers", "write", "own"),
-            TokenFileFolder.Line("tenant", "write", "other")
-        );
+        string[] tokens =
+        [
+            TestConfiguration.Line("workers", "write", "own"),
+            TestConfiguration.Line("tenant", "write", "other"),
+        ];
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            options => options.TokensFile = TokensFile.Open(tokens.File),
+            options => options.UseTokens(tokens),
             portTime: time,
             nodeTime: _nodeTime
         );

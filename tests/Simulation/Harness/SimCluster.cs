@@ -77,6 +77,7 @@ internal sealed partial class SimCluster
                 {
                     Failed = OnFailed,
                     MaxDrift = options.MaxDrift,
+                    Configuration = options.ChangesSettings ? new(_settings) : null,
                 }),
         ];
         Clients = new SimClients(_pump, Nodes, _applied, _history, _viewLog);
@@ -109,7 +110,11 @@ internal sealed partial class SimCluster
         Registries =
         [
             .. _registryNames.Select(
-                (name, i) => new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs)
+                (name, i) =>
+                    new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs)
+                    {
+                        Configuration = options.ChangesSettings ? new(_settings) : null,
+                    }
             ),
         ];
         foreach (SimRegistry registry in Registries)
@@ -316,6 +321,15 @@ internal sealed partial class SimCluster
         bool randomFaults = _pump.Random.Next(2) == 0;
         Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, 2 * BankClientCount, randomFaults);
         Bank.CheckDoneOnce();
+    }
+
+    /// <summary>Runs load and faults while settings change. Needs <see cref="SimOptions.ChangesSettings"/>.</summary>
+    public SimSettingChanges RunSettingChanges(TimeSpan faultDuration)
+    {
+        var changes = new SimSettingChanges(_pump, this, _settings);
+        changes.Start(faultDuration);
+        Run(faultDuration, localClients: 0, bankClients: 0);
+        return changes;
     }
 
     /// <summary>Advances virtual time without starting load or faults.</summary>

@@ -55,13 +55,7 @@ internal sealed class SimGateway(
     public void Start()
     {
         _clock = SimClock.Drifting(Pump, Scheduler);
-        Pool = new(
-            this,
-            findRefusal: static _ => null,
-            _clock,
-            new Random(Pump.Random.Next()),
-            logs.CreateLogger(Name)
-        );
+        Pool = new(this, adopt: static _ => null, _clock, new Random(Pump.Random.Next()), logs.CreateLogger(Name));
         _router = new(Pool, _clock, logs.CreateLogger<Router<SimNodeConnection>>());
         Store = new SimGatewayStore(Pool, _router);
         _position = new RecentPosition(_clock);

@@ -43,6 +43,9 @@ internal sealed class SimNode(
     /// <summary>The engine of the next incarnations.</summary>
     public ICommandEngine? Commands { get; set; }
 
+    /// <summary>The cluster-wide settings as this host knows them; null if they never change.</summary>
+    public FakeNodeConfiguration? Configuration { get; init; }
+
     public SimCommandThread CommandThread { get; private set; } = null!;
 
     /// <inheritdoc cref="SimOptions.MaxDrift"/>
@@ -106,6 +109,7 @@ internal sealed class SimNode(
         CommandThread = new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 3);
         var services = new NodeServices
         {
+            Configuration = Configuration,
             Commands = Commands,
             CommandThread = CommandThread,
 
@@ -233,6 +237,9 @@ internal sealed class SimRegistry : SimHost
     /// <summary>Called after each round that refused a store as the primary because it is older.</summary>
     public Action<OlderStore>? Refused { get; set; }
 
+    /// <summary>The cluster-wide settings as this host knows them; null if they never change.</summary>
+    public FakeNodeConfiguration? Configuration { get; init; }
+
     public SimRegistry(
         Pump pump,
         string name,
@@ -285,7 +292,8 @@ internal sealed class SimRegistry : SimHost
             new SimTransport(_network, this, [Name]),
             clock,
             new Random(Pump.Random.Next()),
-            _logs.CreateLogger<MasterRegistry>()
+            _logs.CreateLogger<MasterRegistry>(),
+            () => new RegistrySettings(MinInSync: Configuration?.Settings.MinInSync ?? 1)
         );
         Service = registry;
         Scheduler.Post(() => TickAsync(registry, clock));

@@ -18,6 +18,9 @@ internal sealed record SimOptions
     /// <summary>The names of the nodes that may not become masters.</summary>
     public IReadOnlyCollection<string> Ineligible { get; init; } = [];
 
+    /// <summary>True to change <c>MinInSync</c> and the quota during the faults.</summary>
+    public bool ChangesSettings { get; init; }
+
     /// <summary>True to restore a backup once.</summary>
     public bool Restores { get; init; }
 

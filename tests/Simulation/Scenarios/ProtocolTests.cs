@@ -323,6 +323,26 @@ public sealed class ProtocolTests
         }
     }
 
+    [Theory]
+    [MemberData(nameof(SeedRanges))]
+    public void The_primary_obeys_settings_that_change_during_faults(int from, int to)
+    {
+        var runs = new ConcurrentBag<SimSettingChanges>();
+        Seeds.Run(from, to, seed =>
+        {
+            var options = new SimOptions { ChangesSettings = true, UsesVoters = seed % 2 == 1 };
+            runs.Add(new SimCluster(seed, options).RunSettingChanges(FaultDuration));
+        });
+
+        if (to - from >= SeedsForMeans)
+        {
+            Assert.Contains(runs, static run => run.OverQuota > 0);
+            Assert.Contains(runs, static run => run.TooFewInSync > 0);
+            Assert.Contains(runs, static run => run.StrictWrites > 0);
+            Assert.Contains(runs, static run => run.ViewsDuringChanges > 0);
+        }
+    }
+
     private static void RunSeeds(int from, int to, SimOptions options)
     {
         var runs = new ConcurrentBag<Activity>();

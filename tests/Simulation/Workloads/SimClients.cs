@@ -278,7 +278,7 @@ internal sealed class SimClients(
             WriteOutcome.Replaced or WriteOutcome.Deleted => OperationOutcome.Existed,
             WriteOutcome.NotFound => OperationOutcome.Absent,
             WriteOutcome.ConditionFailed => OperationOutcome.Refused,
-            WriteOutcome.Unavailable or WriteOutcome.Busy => null,
+            WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.OverQuota => null,
             _ => OperationOutcome.Unknown,
         };
         attempt.HadNoEffect =

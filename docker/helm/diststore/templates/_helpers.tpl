@@ -58,11 +58,26 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
-{{/* The variables of the values "settings" and "env". */}}
+{{/* A quarter of storage.size, in bytes. Compactions and backups need the rest of the volume. */}}
+{{- define "diststore.quota" -}}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- $size := .Values.storage.size -}}
+{{- mulf (regexFind "[0-9.]+" $size) (get $units (regexFind "[A-Za-z]+" $size)) 0.25 | int64 -}}
+{{- end }}
+
+{{/* Takes the name of a setting. The result is empty unless "diststore config" lists that setting. */}}
+{{- define "diststore.isClusterWide" -}}
+{{- $masters := "Masters:(MinInSync|RestartGrace|TombstoneRetention|IdempotencyRetention)" -}}
+{{- regexFind (printf "(?i)^(%s|Data:MaxBytes|Redis:(EvictableDatabases|AllowFlush|Scripts))$" $masters) . -}}
+{{- end }}
+
+{{/* The variables of the values "settings" and "env", without the cluster-wide settings. */}}
 {{- define "diststore.configuredEnv" -}}
 {{- range $setting, $value := .Values.settings }}
+{{- if not (include "diststore.isClusterWide" $setting) }}
 - name: Diststore__{{ replace ":" "__" $setting }}
   value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+{{- end }}
 {{- end }}
 {{- with .Values.env }}
 {{ toYaml . }}

@@ -18,6 +18,9 @@
   value: "6380"
 - name: Diststore__Security__ClusterKeyFile
   value: /etc/diststore/secrets/cluster-key
+- name: Diststore__Security__RequireTokens
+  value: "true"
+# Counts only while the nodes found the cluster.
 - name: Diststore__Security__TokensFile
   value: /etc/diststore/secrets/tokens
 # Most pod networks have no multicast.
@@ -31,19 +34,7 @@
   value: /dev/shm
 - name: DISTSTORE_TOKEN_FILE
   value: /etc/diststore/secrets/token
-{{- if not (hasKey .Values.settings "Data:MaxBytes") }}
-# Compactions and backups need the rest of the volume.
-- name: Diststore__Data__MaxBytes
-  value: {{ include "diststore.quota" . | quote }}
-{{- end }}
 {{- include "diststore.configuredEnv" . }}
-{{- end }}
-
-{{/* A quarter of storage.size, in bytes. */}}
-{{- define "diststore.quota" -}}
-{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
-{{- $size := .Values.storage.size -}}
-{{- mulf (regexFind "[0-9.]+" $size) (get $units (regexFind "[A-Za-z]+" $size)) 0.25 | int64 -}}
 {{- end }}
 
 {{- define "diststore.nodeMounts" -}}

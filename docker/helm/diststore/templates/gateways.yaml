@@ -59,7 +59,7 @@ spec:
             - {name: Diststore__Redis__Port, value: "6379"}
             - {name: Diststore__Redis__LocalCachePort, value: "6380"}
             - {name: Diststore__Security__ClusterKeyFile, value: /dev/shm/gateway-key}
-            - {name: Diststore__Security__TokensFile, value: /etc/diststore/secrets/tokens}
+            - {name: Diststore__Security__RequireTokens, value: "true"}
             - {name: TMPDIR, value: /dev/shm}
             {{- range include "diststore.configuredEnv" . | fromYamlArray }}
             {{- if not (regexMatch $nodesOnly .name) }}
@@ -87,22 +87,13 @@ spec:
             preStop:
               exec: {command: [sleep, "5"]}
           resources: {{- toYaml .Values.gateways.resources | nindent 12 }}
-          volumeMounts:
-            - {name: secrets, mountPath: /etc/diststore/secrets, readOnly: true}
-            {{- with .Values.volumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          volumeMounts: {{ toJson .Values.volumeMounts }}
       volumes:
         - name: cluster-key
           secret:
             secretName: {{ include "diststore.secret" . }}
             defaultMode: 0440
             items: [{key: cluster-key, path: key}]
-        - name: secrets
-          secret:
-            secretName: {{ include "diststore.secret" . }}
-            defaultMode: 0440
-            items: [{key: tokens, path: tokens}]
         {{- with .Values.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -9,7 +9,7 @@ spec:
     matchLabels: {{- include "diststore.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # The nodes, the backups and the test.
+    # The nodes, the jobs and the test.
     - from:
         - podSelector:
             matchLabels: {{- include "diststore.release" . | nindent 14 }}

@@ -88,13 +88,13 @@ internal static class RefusalText
         "large commands pause after the previous one; try again later, or send smaller ones";
 
     public const string QuotaReached =
-        "the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node";
+        "the masters hold as much as Data:MaxBytes allows: delete keys, or raise it with 'diststore config set'";
     public const string DiskLow =
         "the disk of a master is nearly full: delete keys, or free space on the node that 'diststore check' names";
     public const string IdempotencyFull =
         "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; "
         + "if the requests have no Idempotency-Lifetime of up to 30 s, add one, "
-        + "or lower Masters:IdempotencyRetention on every node";
+        + "or lower Masters:IdempotencyRetention with 'diststore config set'";
 
     public static string Of(WriteRefusal refusal, ClusterObservation observation)
     {

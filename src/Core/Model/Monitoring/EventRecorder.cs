@@ -97,9 +97,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     /// <summary>Records an operator's completed request.</summary>
     public void Requested(OperatorRequest request)
     {
-        string requestedBy = request.Token is { } token
-            ? $"requested with the access token {token}"
-            : "requested without an access token";
+        string requestedBy = RequestedWith(request.Token);
         switch (request.Action)
         {
             case OperatorAction.StepDown:
@@ -127,6 +125,10 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
                 break;
         }
     }
+
+    /// <summary>Records that an operator has changed access tokens or cluster-wide settings.</summary>
+    public void ConfigurationChanged(string changes, string? token) =>
+        Info("configuration", $"The configuration has changed: {changes}", RequestedWith(token));
 
     // Records a view that the registry has created. Records nothing for a failover to the secondary. The new primary
     // records a failover with TookOver, because it knows how long the takeover took.
@@ -294,6 +296,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     private static bool DropsSecondary(MasterView former, MasterView view) =>
         view.Primary == former.Primary && former.OtherInSync && !view.OtherInSync;
+
+    private static string RequestedWith(string? token) =>
+        token is null ? "requested without an access token" : $"requested with the access token {token}";
 
     private static string FormatDuration(TimeSpan time) =>
         time switch

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Model.Protocol;
@@ -94,13 +95,15 @@ public sealed record ReportReply([property: Id(0)] MasterView? View, [property: 
 /// if there is none.
 /// </param>
 /// <param name="Limping">The master that is much slower than the other one, if any.</param>
+/// <param name="Configuration">The version of the configuration, which the registry reads with the view.</param>
 [GenerateSerializer, Immutable, Alias("diststore.storagereport")]
 public sealed record StorageReport(
     [property: Id(0)] MasterView? View,
     [property: Id(1)] bool IsWritable,
     [property: Id(2)] string? AwaitedMaster = null,
     [property: Id(3)] OlderStore? OlderStore = null,
-    [property: Id(4)] LimpingMaster? Limping = null
+    [property: Id(4)] LimpingMaster? Limping = null,
+    [property: Id(5)] ConfigurationVersion Configuration = default
 );
 
 /// <summary>The content of the registry's storage.</summary>

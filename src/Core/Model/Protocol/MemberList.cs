@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Views;
 
@@ -11,11 +12,13 @@ namespace Diststore.Core.Model.Protocol;
 /// All nodes that are not declared dead. Names are unique. Empty on the network if the poll has named this version.
 /// </param>
 /// <param name="Responder">The responding node.</param>
+/// <param name="Configuration">The cluster's configuration, if it is newer than the gateway's.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberlist")]
 public sealed record MemberList(
     [property: Id(0)] long Version,
     [property: Id(1)] Member[] Members,
-    [property: Id(4)] ResponderState Responder
+    [property: Id(4)] ResponderState Responder,
+    [property: Id(5)] ClusterConfiguration? Configuration = null
 )
 {
     /// <summary>The time for which a node waits for a new view before it replies to a poll.</summary>
@@ -56,15 +59,13 @@ public sealed record Member(
 /// <param name="NotReadyReason">The reason why the node is not ready, or null.</param>
 /// <param name="View">The newest view that the node knows; null before the first election.</param>
 /// <param name="Availability">Tells whether writes can be acknowledged.</param>
-/// <param name="NodesWithTokens">The names of this node and of the primary, if they require access tokens.</param>
 [GenerateSerializer, Immutable, Alias("diststore.responderstate")]
 public sealed record ResponderState(
     [property: Id(0)] MasterId Id,
     [property: Id(1)] bool HasStarted,
     [property: Id(2)] string? NotReadyReason,
     [property: Id(3)] MasterView? View,
-    [property: Id(4)] Availability Availability,
-    [property: Id(5)] string[] NodesWithTokens
+    [property: Id(4)] Availability Availability
 )
 {
     /// <summary>The epoch of the view; 0 without a view.</summary>

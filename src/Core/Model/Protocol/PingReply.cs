@@ -45,7 +45,6 @@ public sealed record LearnerReport(
 /// The epoch in which this incarnation last left the masters at an operator's request; zero if it never did.
 /// </param>
 /// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
-/// <param name="RequiresToken">True if its HTTP API requires an access token.</param>
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
 /// <param name="Committed">
 /// The newest position that some master has applied, as far as the node knows. The position belongs to the timeline of
@@ -78,7 +77,6 @@ public sealed record PingReply(
     [property: Id(17)] long StepDownEpoch = 0,
     [property: Id(18)] bool IsStarting = false,
     [property: Id(19)] Guid ClusterIdentity = default,
-    [property: Id(21)] bool RequiresToken = false,
     [property: Id(22)] VoterReport? Voters = null,
     [property: Id(23)] LogPosition Committed = default,
     [property: Id(24)] QuarantinedStore[]? QuarantinedStores = null,
@@ -150,7 +148,7 @@ public sealed record DiskReport(
 /// <param name="LiveBytes">The total size of the keys and values in its store.</param>
 /// <param name="StoredKeys">The number of replicated keys on its disk.</param>
 /// <param name="WhoHas">The way in which it asks for keys; <see langword="null"/> at the primary.</param>
-/// <param name="TokensDigest">The digest of its access tokens, for <see cref="TokenComparison"/>.</param>
+/// <param name="Limits">Its limits that must equal those of other processes, by the name of their setting.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodedetails")]
 public sealed record NodeDetails(
     [property: Id(0)] string? Url = null,
@@ -161,5 +159,5 @@ public sealed record NodeDetails(
     [property: Id(5)] long LiveBytes = 0,
     [property: Id(6)] long StoredKeys = 0,
     [property: Id(7)] WhoHasMode? WhoHas = null,
-    [property: Id(8)] ulong? TokensDigest = null
+    [property: Id(9)] Dictionary<string, string>? Limits = null
 );

@@ -327,6 +327,7 @@ internal sealed class ClusterObserver(
             return;
         }
 
+        context.Services.Configuration?.CatchUp(report.Configuration);
         _limping = report.Limping;
         _registryHasNoView = report.View is null;
         _awaitedMaster = report.AwaitedMaster;

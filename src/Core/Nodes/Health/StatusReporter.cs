@@ -60,15 +60,12 @@ internal sealed class StatusReporter(
             await _viewEntered.WaitAsync(MemberList.PollWait, context.Time, CancellationToken.None);
         }
 
-        string[] self = context.Settings.RequiresToken ? [Name] : [];
-        string[] primary = observer.PrimaryReply is { RequiresToken: true } reply ? [reply.Id.Name] : [];
         return new ResponderState(
             context.Self,
             HasStarted,
             notReadyReason(),
             roleManager.Views.Newest,
-            observer.LatestAvailability,
-            [.. self, .. primary]
+            observer.LatestAvailability
         );
     }
 
@@ -149,7 +146,6 @@ internal sealed class StatusReporter(
             roleChanges.StepDownEpoch,
             IsStarting: !HasStarted,
             ClusterIdentity: state.ClusterIdentity,
-            RequiresToken: context.Settings.RequiresToken,
             Voters: voters is { Voters.Length: > 0 } ? voters : null,
             QuarantinedStores: quarantined.Count > 0 ? [.. quarantined] : null,
             Committed: FindCommitted(state),
@@ -170,7 +166,7 @@ internal sealed class StatusReporter(
                 state.LiveBytes,
                 state.Entries,
                 datagramMonitor.Mode,
-                context.Services.TokensDigest()
+                context.Settings.ComparedLimits
             ),
         };
     }
@@ -238,9 +234,8 @@ internal sealed class StatusReporter(
             ping.HighestEpoch,
             ping.Details.Url,
             ping.Details.Version,
-            ping.RequiresToken,
             ping.Details.WhoHas,
-            ping.Details.TokensDigest
+            ping.Details.Limits
         );
     }
 
@@ -280,14 +275,14 @@ internal sealed class StatusReporter(
 
         if (observer.OwnLimp is { } limp)
         {
-            string description = limp.Describe(roleManager.Views.Newest!, context.Settings.MinInSync);
+            string description = limp.Describe(roleManager.Views.Newest!, context.ClusterSettings.MinInSync);
             warnings.Add($"this master limps, and slows down all writes: {description}");
         }
 
         // With evictable databases, a nearly full quota is the normal state.
-        long quota = context.Settings.DataMaxBytes;
+        long quota = context.ClusterSettings.DataMaxBytes;
         bool isNearlyFull = quota > 0 && context.State.LiveBytes > QuotaShareForWarning * quota;
-        if (isNearlyFull && roleManager.Role == NodeRole.Primary && !context.Settings.EvictableDatabases.Any())
+        if (isNearlyFull && roleManager.Role == NodeRole.Primary && !context.ClusterSettings.EvictableDatabases.Any())
         {
             warnings.Add(
                 $"{100 * context.State.LiveBytes / quota} % of Data:MaxBytes are in use; delete keys, or raise it"

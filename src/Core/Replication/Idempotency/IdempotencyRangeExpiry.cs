@@ -42,7 +42,7 @@ internal sealed class IdempotencyRangeExpiry(
     private long _dueThrough;
 
     private TimeSpan Retention =>
-        isShortLived ? context.Settings.ShortIdempotencyRetention : context.Settings.IdempotencyRetention;
+        isShortLived ? context.Settings.ShortIdempotencyRetention : context.ClusterSettings.IdempotencyRetention;
 
     private IdempotencyRange Records => isShortLived ? context.State.ShortIdempotency : context.State.Idempotency;
 

@@ -89,7 +89,7 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
     /// </summary>
     public bool IsInTransition => !IsReady || _isHandingOver || NewestView != View;
 
-    public bool HasEnoughInSync => View.InSyncSet.Count() >= context.Settings.MinInSync;
+    public bool HasEnoughInSync => View.InSyncSet.Count() >= context.ClusterSettings.MinInSync;
 
     /// <summary>Waits until this primary is ready or its role has ended, but at most one reply timeout.</summary>
     public async Task WaitUntilReadyAsync()

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Configuration;
 using Diststore.Server.Access;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http;

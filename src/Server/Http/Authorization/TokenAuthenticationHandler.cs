@@ -1,6 +1,8 @@
 using System.Security.Claims;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Routing;
+using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Http;
 
@@ -10,33 +12,33 @@ namespace Diststore.Server.Http.Authorization;
 /// Authenticates a request by its bearer token (RFC 6750). The user of the request is then a
 /// <see cref="TokenPrincipal"/>.
 /// </summary>
-internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IAuthenticationHandler
+internal sealed class TokenAuthenticationHandler(ConfigurationCopy configuration) : IAuthenticationHandler
 {
     private static readonly Task<AuthenticateResult> NoValidToken = Task.FromResult(AuthenticateResult.NoResult());
 
     private HttpContext _context = null!; // ASP.NET creates and initializes a handler for each request
+    private string? _refusal; // read before the token, because the first tokens can arrive in between
 
     /// <inheritdoc/>
     public Task InitializeAsync(AuthenticationScheme scheme, HttpContext context)
     {
         _context = context;
+        _refusal = configuration.Refusal;
         return Task.CompletedTask;
     }
 
     /// <inheritdoc/>
     public Task<AuthenticateResult> AuthenticateAsync() =>
-        tokens.Find(_context.Request.Headers.Authorization) is { } owner ? Succeed(owner) : NoValidToken;
+        configuration.Tokens.Find(_context.Request.Headers.Authorization) is { } owner ? Succeed(owner) : NoValidToken;
 
     /// <inheritdoc/>
-    public Task ChallengeAsync(AuthenticationProperties? properties) =>
-        Problems.WriteAsync(
-            _context,
-            new ApiProblem(
-                StatusCodes.Status401Unauthorized,
-                ProblemType.Unauthorized,
-                "the access token is missing or unknown; send a valid one in the header Authorization: Bearer TOKEN"
-            )
-        );
+    public Task ChallengeAsync(AuthenticationProperties? properties)
+    {
+        // A client gives up after 401, although another process would accept its token.
+        string type = _context.Request.IsRead() ? ProblemType.ReadUnavailable : ProblemType.NothingDone;
+        ApiProblem problem = _refusal is null ? ApiProblem.Unauthorized : ApiProblem.Unavailable(type, _refusal);
+        return Problems.WriteAsync(_context, problem);
+    }
 
     /// <inheritdoc/>
     public Task ForbidAsync(AuthenticationProperties? properties)
@@ -44,7 +46,7 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
         string detail = "this route has no policy, so it refuses every request";
         if (RolePolicies.Of(_context.GetEndpoint()) is { } requiredRole && _context.User is TokenPrincipal owner)
         {
-            string role = RoleNames.All[(int)owner.Role];
+            string role = RoleNames.Of(owner.Role);
             detail =
                 $"this needs an access token with the role {requiredRole}, "
                 + $"but the request's token has the role {role}";

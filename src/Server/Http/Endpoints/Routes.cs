@@ -22,7 +22,9 @@ internal static class Routes
 
         api.WithDisplayName(NameOf);
 
-        MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation());
+        RedisRoutes redis = Create<RedisRoutes>(api);
+        MapMetrics(api.MapGroup("").RequireAuthorization(RoleNames.Metrics).AbortedOnRevocation(), redis);
+        MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation(), redis);
         MapWrites(api.MapGroup("").RequireAuthorization(RoleNames.Write).CountedAs(RequestKind.Write));
         MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
@@ -37,7 +39,16 @@ internal static class Routes
             .WithDisplayName("");
     }
 
-    private static void MapReads(IEndpointRouteBuilder reads)
+    private static void MapMetrics(IEndpointRouteBuilder metrics, RedisRoutes redis)
+    {
+        metrics.MapMethods("/v1/queues/metrics", GetOrHead, redis.ShowQueueMetricsAsync).WithKeys(KeySource.Handler);
+        metrics
+            .MapPrometheusScrapingEndpoint("/metrics")
+            .WithMetadata(new HttpMethodMetadata(GetOrHead))
+            .WithKeys(KeySource.None);
+    }
+
+    private static void MapReads(IEndpointRouteBuilder reads, RedisRoutes redis)
     {
         RouteGroupBuilder oneKey = reads.MapGroup("").WithKeys(KeySource.Path).CountedAs(RequestKind.Read);
         PlainRoutes plain = Create<PlainRoutes>(reads);
@@ -46,7 +57,6 @@ internal static class Routes
         oneKey.MapMethods("/getlocal/{**key}", GetOrHead, plain.GetLocalAsync);
 
         // Not counted. Otherwise the dashboard would make the key that it shows a hot key.
-        RedisRoutes redis = Create<RedisRoutes>(reads);
         reads.MapMethods("/v1/elements/{**key}", GetOrHead, redis.ShowElementsAsync).WithKeys(KeySource.Path);
 
         RouteGroupBuilder manyKeys = reads.MapGroup("").WithKeys(KeySource.Handler);
@@ -54,13 +64,11 @@ internal static class Routes
         manyKeys.MapPost("/v1/read", Create<MultiGetRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
         manyKeys.MapMethods("/v1/changes", GetOrHead, Create<ChangeRoutes>(reads).InvokeAsync);
         manyKeys.MapMethods("/v1/queues", GetOrHead, redis.ShowQueuesAsync);
-        manyKeys.MapMethods("/v1/queues/metrics", GetOrHead, redis.ShowQueueMetricsAsync);
         manyKeys.MapMethods("/list", GetOrHead, Create<NodeKeyRoutes>(reads).InvokeAsync);
 
         RouteGroupBuilder noKeys = reads.MapGroup("").WithKeys(KeySource.None);
         noKeys.MapMethods("/v1/cluster", GetOrHead, Create<ServiceRoutes>(reads).ClusterAsync);
         noKeys.MapMethods("/v1/access", GetOrHead, ServiceRoutes.AccessAsync);
-        noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
 
         // The next routes describe the whole cluster. They have no WithKeys, so an access token that is limited to a
         // key prefix cannot use them.
@@ -100,6 +108,10 @@ internal static class Routes
         cluster.MapPost("/step-down", roles.StepDownAsync);
         cluster.MapPost("/maintenance", roles.MaintainAsync);
         cluster.MapPost("/force-election", roles.ForceAsync);
+
+        ConfigurationRoutes configuration = Create<ConfigurationRoutes>(cluster);
+        cluster.MapMethods("/configuration", GetOrHead, configuration.ShowAsync);
+        cluster.MapPost("/configuration", configuration.ChangeAsync);
     }
 
     private static void MapOpenRoutes(IEndpointRouteBuilder open)

@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
@@ -113,16 +114,14 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
     {
         (ClusterStatus status, GatewayStatus[] gateways) = full;
         Availability availability = status.Availability;
-        List<string> warnings =
+        string[] warnings =
         [
             .. status.Warnings ?? [],
-            .. gateways.SelectMany(gateway => gateway.FindWarnings(status.Nodes)),
+            .. gateways.SelectMany(static gateway =>
+                gateway.Warnings.Select(text => $"gateway {gateway.Name}: {text}")
+            ),
+            .. LimitComparison.FindWarnings(status.Nodes, gateways),
         ];
-        if (TokenComparison.FindWarning(status.Nodes, gateways) is { } tokensDiffer)
-        {
-            warnings.Add(tokensDiffer);
-        }
-
         var response = new ClusterResponse(
             status.Masters is { } masters ? ToBody(masters.View, masters.Missing, availability) : null,
             status.Nodes.Select(ToBody),
@@ -140,7 +139,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
             FailoverPossible: availability.NoFailoverReason is null,
             availability.NoFailoverReason,
             status.Voters ?? [],
-            [.. warnings]
+            warnings
         );
         return JsonText.Serialize(response);
     }

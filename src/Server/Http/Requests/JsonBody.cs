@@ -48,7 +48,8 @@ internal static class JsonBody
     /// </summary>
     public static async ValueTask<(byte[]? Body, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
-        ClientAccount account
+        ClientAccount account,
+        int maxBytes = MaxBytes
     )
     {
         if (!IsJson(request.ContentType))
@@ -63,7 +64,7 @@ internal static class JsonBody
             return (null, error);
         }
 
-        return await RequestBody.ReadAsync(request, MaxBytes, account, ApiProblem.BodyTooLarge(MaxBytes));
+        return await RequestBody.ReadAsync(request, maxBytes, account, ApiProblem.BodyTooLarge(maxBytes));
     }
 
     /// <summary>Deserializes a body. The error names the JSON path of the first invalid value.</summary>

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
@@ -46,6 +47,13 @@ internal static class RequestBody
 
         using var buffer = new BudgetedBuffer(account, maxBytes, request.ContentLength);
         ApiProblem? error = await FillAsync(buffer, request, account, tooLong);
+
+        // Otherwise a client could hold back the end of a body, and write long after its token was revoked.
+        if (TokenPrincipal.Of(request.HttpContext)?.Revoked.IsCancellationRequested == true)
+        {
+            error ??= ApiProblem.Unauthorized;
+        }
+
         if (error is null)
         {
             return (buffer.ToArray(), null);

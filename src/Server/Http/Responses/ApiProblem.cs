@@ -62,6 +62,13 @@ internal sealed record ApiProblem(
     public static ApiProblem Unavailable(string type, string detail, string? node = null) =>
         new(StatusCodes.Status503ServiceUnavailable, type, detail, Node: node);
 
+    public static ApiProblem Unauthorized { get; } =
+        new(
+            StatusCodes.Status401Unauthorized,
+            ProblemType.Unauthorized,
+            "the access token is missing or unknown; send a valid one in the header Authorization: Bearer TOKEN"
+        );
+
     public static ApiProblem Forbidden(string detail) =>
         new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 

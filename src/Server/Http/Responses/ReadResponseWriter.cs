@@ -13,7 +13,9 @@ internal sealed class ReadResponseWriter(ServerOptions options)
 {
     // "no-cache" makes HTTP caches revalidate by ETag instead of guessing a lifetime. "private" keeps shared caches
     // from storing responses that require a bearer token (RFC 9111, sections 4.2.2 and 5.2.2).
-    private readonly StringValues _cacheControl = options.HasTokens ? "private, no-cache" : "no-cache";
+    private readonly StringValues _cacheControl = options.Configuration.RequiresTokens
+        ? "private, no-cache"
+        : "no-cache";
 
     /// <summary>
     /// Waits for a read and writes its result. The method is not async, so that a read that has completed

@@ -1,8 +1,8 @@
 using System.Text.Json.Serialization;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Server.Access;
 using Microsoft.AspNetCore.Mvc;
 
 namespace Diststore.Server.Http.Responses;
@@ -14,6 +14,8 @@ namespace Diststore.Server.Http.Responses;
 [JsonSerializable(typeof(AccessResponse))]
 [JsonSerializable(typeof(StatsResponse))]
 [JsonSerializable(typeof(ClusterResponse))]
+[JsonSerializable(typeof(ConfigurationChangeResponse))]
+[JsonSerializable(typeof(ConfigurationResponse))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DatabasesResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
@@ -25,6 +27,20 @@ namespace Diststore.Server.Http.Responses;
 internal sealed partial class ResponseBodies : JsonSerializerContext;
 
 internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix);
+
+// File is the same configuration in the format of "diststore config apply", with the hashes of the tokens.
+internal sealed record ConfigurationResponse(
+    IEnumerable<SettingBody> Settings,
+    IEnumerable<TokenBody> Tokens,
+    string[] Revoked,
+    string File
+);
+
+internal sealed record SettingBody(string Name, string Value, bool IsDefault);
+
+internal sealed record TokenBody(string Name, TokenRole Role, string Id, string? Prefix);
+
+internal sealed record ConfigurationChangeResponse(string[] Changes, bool MayRevoke, string[] Unconfirmed);
 
 internal sealed record CountResponse(long Count, long Bytes, string? Next);
 

@@ -77,6 +77,10 @@ internal static class CommandChecks
 
     private static void CheckData(Session session, QueuedCommand command, DataCommandSpec dataSpec, int database)
     {
+        CommandContext.Require(
+            !dataSpec.Has(CommandFlags.Script) || session.Services.Configuration.Settings.AllowsScripts,
+            "NOPERM scripts are turned off in this cluster; see Redis:Scripts"
+        );
         string prefix = session.User.Prefix;
         if (dataSpec.Has(CommandFlags.Publish))
         {

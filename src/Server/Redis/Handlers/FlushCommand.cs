@@ -63,7 +63,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
             "NOPERM FLUSHALL, and FLUSHDB in database 0, need the access token of an admin"
         );
         CommandContext.Require(
-            !deletesDatabase0 || session.Services.AllowsFlush,
+            !deletesDatabase0 || session.Services.Configuration.Settings.AllowsFlush,
             "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
                 + "so they need Redis:AllowFlush=true; or use another database"
         );

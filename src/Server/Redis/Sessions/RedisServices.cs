@@ -10,6 +10,7 @@ using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.PubSub;
+using Diststore.Server.Settings.Cluster;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Sessions;
@@ -89,8 +90,7 @@ internal sealed class RedisServices
 
     public int MaxValueBytes { get; }
 
-    /// <summary>True if clients may delete all keys of database 0.</summary>
-    public bool AllowsFlush { get; init; }
+    public ConfigurationCopy Configuration { get; init; } = new(requiresTokens: false);
 
     /// <summary>False if the elements of blocking pops never return, as in Redis.</summary>
     public bool RequeuesPops { get; init; } = true;

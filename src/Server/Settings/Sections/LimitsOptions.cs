@@ -14,8 +14,8 @@ public sealed record LimitsOptions
     public ByteSize MaxValueBytes { get; set; } = ByteSize.FromMiB(4);
 
     /// <summary>
-    /// The maximum number of client connections. A further one replaces the connection that has been idle longest, or
-    /// is closed if none is idle.
+    /// The maximum number of client connections. With its first accepted request, a further one replaces the
+    /// connection that has been idle longest, or is closed if none is idle.
     /// </summary>
     [Range(1, 1_000_000)]
     public int MaxConnections { get; set; } = 10_000;

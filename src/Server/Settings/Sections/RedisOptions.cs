@@ -35,6 +35,9 @@ public sealed record RedisOptions
     /// </summary>
     public bool AllowFlush { get; set; }
 
+    /// <summary>If false, EVAL and the other commands for Lua scripts are refused. Many job queues need them.</summary>
+    public bool Scripts { get; set; } = true;
+
     /// <summary>
     /// If true, the element of a blocking pop returns to its key after a failure. If false, the pops of this process's
     /// clients never return, as in Redis. A semaphore needs that, but a job queue can then lose jobs.
@@ -63,7 +66,6 @@ public sealed record RedisOptions
 
     /// <summary>
     /// From 90 % of Data:MaxBytes on, the primary deletes the keys of these databases that were written longest ago.
-    /// Gateways ignore it.
     /// </summary>
     /// <value>numbers from 1 to 15, with commas between them</value>
     public CommaList EvictableDatabases { get; set; } = [];

@@ -18,7 +18,7 @@ public sealed class SecurityOptions
     /// <value>a file that holds only Security:ClusterKey</value>
     public string? ClusterKeyFile { get; set; }
 
-    /// <summary>If true, no cluster key is required.</summary>
+    /// <summary>If true, no cluster key is required, and HTTP listens on Node:Address even without tokens.</summary>
     public bool AllowInsecure { get; set; }
 
     /// <summary>
@@ -29,20 +29,19 @@ public sealed class SecurityOptions
     public PlainClients PlainClients { get; set; }
 
     /// <summary>
-    /// Bearer tokens that allow everything; prefer Security:TokensFile. Without any token, the API is open.
+    /// If true, clients need an access token of the cluster. Security:Tokens and Security:TokensFile imply it.
+    /// A process that disagrees with its cluster serves no client.
     /// </summary>
+    public bool RequireTokens { get; set; }
+
+    /// <summary>The first admin tokens of a new cluster; prefer Security:TokensFile.</summary>
     /// <value>one or more bearer tokens without spaces, separated by commas</value>
     [MinLength(1, ErrorMessage = "An empty list would leave the API open.")]
     public CommaList? Tokens { get; set; }
 
-    /// <summary>Bearer tokens with roles. Reloaded when it changes.</summary>
-    /// <value>a file with a line for each token: 'NAME read|write|admin SHA256-OF-THE-TOKEN [KEY-PREFIX]'</value>
+    /// <summary>The first tokens of a new cluster. Later, change them with 'diststore token'.</summary>
+    /// <value>a file with the lines 'NAME metrics|read|write|admin SHA256-OF-THE-TOKEN [KEY-PREFIX]'</value>
     public string? TokensFile { get; set; }
-
-    /// <summary>
-    /// If true, a gateway without tokens serves every client, although the nodes require tokens. Nodes ignore it.
-    /// </summary>
-    public bool AllowOpenGateway { get; set; }
 
     /// <summary>
     /// If true, the log has a line for each written key. Administrative and refused requests always have one.

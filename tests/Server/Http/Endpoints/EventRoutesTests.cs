@@ -1,5 +1,4 @@
 using Diststore.Core.Model;
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -10,17 +9,12 @@ public sealed class EventRoutesTests : IAsyncLifetime
 {
     private static readonly DateTimeOffset At = new(2026, 12, 21, 10, 32, 4, 120, TimeSpan.Zero);
 
-    private readonly TokenFileFolder _folder = new(TokenFileFolder.Line("ann", "admin", "token-one"));
+    private static readonly string[] Tokens = [TestConfiguration.Line("ann", "admin", "token-one")];
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File));
+    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options => options.UseTokens(Tokens));
 
-    public async Task DisposeAsync()
-    {
-        await _server.DisposeAsync();
-        _folder.Dispose();
-    }
+    public async Task DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Events_are_shown_as_described()

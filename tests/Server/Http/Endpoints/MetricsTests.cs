@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Text.RegularExpressions;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -47,7 +48,7 @@ public sealed class MetricsTests
     [Fact]
     public async Task Metrics_need_a_token_where_there_are_any()
     {
-        await using TestServer guarded = await TestServer.StartAsync(options => options.Tokens = ["one"]);
+        await using TestServer guarded = await TestServer.StartAsync(options => options.UseAdminTokens("one"));
         Assert.Equal(401, (await guarded.SendAsync("GET", "/metrics")).Status);
         Assert.Equal(200, (await guarded.SendAsync("GET", "/metrics", "Authorization: Bearer one\r\n")).Status);
     }

@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
@@ -74,12 +73,8 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
     [InlineData("b\U0001F600", "b\U0001F5FF\U0010FFFF")]
     public async Task A_token_with_a_prefix_reads_only_the_pages_with_its_keys(string prefix, string start)
     {
-        using var folder = new TokenFileFolder(
-            $"{TokenFileFolder.Line("ann", "read", "one")} {Uri.EscapeDataString(prefix)}"
-        );
-        await using TestServer server = await TestServer.StartAsync(options =>
-            options.TokensFile = TokensFile.Open(folder.File)
-        );
+        string[] tokens = [$"{TestConfiguration.Line("ann", "read", "one")} {Uri.EscapeDataString(prefix)}"];
+        await using TestServer server = await TestServer.StartAsync(options => options.UseTokens(tokens));
         var asked = new ConcurrentQueue<string?>();
         server.Store.Keys = (_, after) =>
         {

@@ -1,3 +1,4 @@
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http.Endpoints;
@@ -126,7 +127,7 @@ public sealed class RangeTests : IAsyncLifetime
     [Fact]
     public async Task Shared_caches_store_no_values_that_require_a_token()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
+        await using TestServer server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"));
         const string Token = "Authorization: Bearer secret\r\n";
         Assert.Equal(201, (await server.SendAsync("PUT", "/v1/kv/k", Token, "v")).Status);
         foreach (string key in new[] { "k", "none" })

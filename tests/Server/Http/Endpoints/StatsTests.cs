@@ -2,7 +2,6 @@ using System.Net.Http.Headers;
 using System.Text.Json;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Reads;
-using Diststore.Server.Access;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -14,20 +13,17 @@ namespace Diststore.Server.Tests.Http.Endpoints;
 public sealed class StatsTests : IAsyncLifetime
 {
     private readonly TestTime _time = new();
-    private readonly TokenFileFolder _folder = new(
-        TokenFileFolder.Line("shop", "read", "shop"),
-        TokenFileFolder.Line("import", "write", "import")
-    );
+    private static readonly string[] Tokens =
+    [
+        TestConfiguration.Line("shop", "read", "shop"),
+        TestConfiguration.Line("import", "write", "import"),
+    ];
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File), _time);
+        _server = await TestServer.StartAsync(options => options.UseTokens(Tokens), _time);
 
-    public async Task DisposeAsync()
-    {
-        await _server.DisposeAsync();
-        _folder.Dispose();
-    }
+    public async Task DisposeAsync() => await _server.DisposeAsync();
 
     [Fact]
     public async Task Reads_hits_writes_errors_and_latencies_are_counted()

@@ -41,7 +41,7 @@ public sealed class VerbTests : IAsyncLifetime
     public async Task Who_has_another_token_has_keys_of_its_own()
     {
         await using TestServer server = await TestServer.StartAsync(static options =>
-            options.Tokens = ["token-one", "token-two"]
+            options.UseAdminTokens("token-one", "token-two")
         );
         Assert.Equal("1", (await AddAsync(server, "token-one", 1)).Body);
         Assert.Equal("3", (await AddAsync(server, "token-two", 2)).Body);

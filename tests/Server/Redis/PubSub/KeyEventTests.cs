@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
-using Diststore.Server.Access;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -301,14 +300,13 @@ public sealed class KeyEventTests
     [Fact]
     public async Task A_token_with_a_prefix_gets_no_events_and_only_a_writer_of_all_keys_turns_them_on()
     {
-        using var tokens = new TokenFileFolder(
-            TokenFileFolder.Line("reader", "read", "r"),
-            TokenFileFolder.Line("limited", "write", "l") + " _",
-            TokenFileFolder.Line("writer", "write", "w")
-        );
-        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
-            options.TokensFile = TokensFile.Open(tokens.File)
-        );
+        string[] tokens =
+        [
+            TestConfiguration.Line("reader", "read", "r"),
+            TestConfiguration.Line("limited", "write", "l") + " _",
+            TestConfiguration.Line("writer", "write", "w"),
+        ];
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options => options.UseTokens(tokens));
         using Wire client = await server.ConnectAsync();
         using Wire reader = await server.ConnectAsync();
         using Wire limited = await server.ConnectAsync();

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using Diststore.Server.Access;
 using Diststore.Server.Redis.PubSub;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Tests.Common;
@@ -15,13 +14,12 @@ public sealed partial class MonitorTests
     [InlineData(3)]
     public async Task Only_an_admin_sees_the_commands_and_no_password_among_them(int protocol)
     {
-        using var tokens = new TokenFileFolder(
-            TokenFileFolder.Line("shop", "write", "secret"),
-            TokenFileFolder.Line("root", "admin", "a")
-        );
-        await using RedisTestServer server = await RedisTestServer.StartAsync(options =>
-            options.TokensFile = TokensFile.Open(tokens.File)
-        );
+        string[] tokens =
+        [
+            TestConfiguration.Line("shop", "write", "secret"),
+            TestConfiguration.Line("root", "admin", "a"),
+        ];
+        await using RedisTestServer server = await RedisTestServer.StartAsync(options => options.UseTokens(tokens));
         using Wire monitor = await server.ConnectAsync();
         using Wire client = await server.ConnectAsync();
         Assert.Equal("+OK", (await monitor.SendAsync($"HELLO {protocol} AUTH root a", "MONITOR"))[1]);

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
@@ -7,52 +8,53 @@ using Diststore.Core.Replication.Primary.Writes;
 namespace Diststore.Core.Replication.Primary.Cleanup;
 
 /// <summary>
-/// Makes room in the quota: deletes the keys of the <see cref="NodeSettings.EvictableDatabases"/> that were written
+/// Makes room in the quota: deletes the keys of the <see cref="IClusterSettings.EvictableDatabases"/> that were written
 /// longest ago. <see cref="WriteLoop"/> takes each step between two batches, so no key changes after it was chosen.
 /// Node scheduler only.
 /// </summary>
 internal sealed class Eviction(NodeContext context)
 {
-    // Shares of the quota. A step frees more than it must, so that few writes wait for one.
-    private const double StartShare = 0.9;
+    // A share of the quota. A step frees more than it must, so that few writes wait for one.
     private const double TargetShare = 0.89;
 
     private const int MaxRowsPerStep = 4096; // limits rows of the change index and, separately, B+tree pages
     private const int MaxKeysPerStep = 1024;
     private const int SkipAheadEveryEntries = 4 * MaxRowsPerStep; // log entries between two scans while there is room
 
-    private readonly string _progressKey = SystemKeys.EvictedThrough(context.Settings.EvictableDatabases);
     private long _nextSkipAheadAt; // a sequence of the log
 
     /// <summary>The number of keys that were evicted since this node became the primary.</summary>
     public long EvictedKeys { get; private set; }
 
     /// <summary>True if the data is near its quota.</summary>
-    public bool NeedsRoom =>
-        context.Settings.DataMaxBytes > 0 && context.State.LiveBytes >= StartShare * context.Settings.DataMaxBytes;
+    public bool NeedsRoom => IsNear(context.ClusterSettings.DataMaxBytes);
 
     /// <summary>Returns the write that frees the next bytes; null if there is room, or nothing can be freed.</summary>
     public async ValueTask<Transaction?> NextStepAsync()
     {
         StoreState state = context.State;
-        if (context.Settings.EvictableDatabases.Count == 0)
+        IClusterSettings settings = context.ClusterSettings; // read once, because they can change at any time
+        IReadOnlyList<int> databases = settings.EvictableDatabases;
+        if (databases.Count == 0)
         {
             return null;
         }
 
         // While there is room, skip ahead over non-evictable keys. At the quota, writers would get OOM during that
         // scan.
-        if (!NeedsRoom)
+        if (!IsNear(settings.DataMaxBytes))
         {
-            return state.Applied.Sequence >= _nextSkipAheadAt ? await DeleteOldestAsync(bytesToFree: 0) : null;
+            return state.Applied.Sequence >= _nextSkipAheadAt
+                ? await DeleteOldestAsync(databases, bytesToFree: 0)
+                : null;
         }
 
-        if (context.Settings.EvictableDatabases.Sum(state.KeyCounts.KeysOf) == 0)
+        if (databases.Sum(state.KeyCounts.KeysOf) == 0)
         {
             return null;
         }
 
-        return await DeleteOldestAsync(state.LiveBytes - (long)(TargetShare * context.Settings.DataMaxBytes));
+        return await DeleteOldestAsync(databases, state.LiveBytes - (long)(TargetShare * settings.DataMaxBytes));
     }
 
     /// <summary>Counts the keys that a step has deleted.</summary>
@@ -65,9 +67,10 @@ internal sealed class Eviction(NodeContext context)
 
     // The progress in the change index is in the log too. Otherwise each new primary would first have to skip all older
     // non-evictable keys, and all retained tombstones.
-    private async Task<Transaction?> DeleteOldestAsync(long bytesToFree)
+    private async Task<Transaction?> DeleteOldestAsync(IReadOnlyList<int> databases, long bytesToFree)
     {
-        Entry? progress = await context.Store.ReadAsync(_progressKey);
+        string progressKey = SystemKeys.EvictedThrough(databases);
+        Entry? progress = await context.Store.ReadAsync(progressKey);
         long from = progress is null ? 0 : SystemKeys.ReadSequence(progress);
         bool hasRoom = bytesToFree <= 0;
         ChangeIndexPage page = await context.Store.ReadChangeIndexAsync(from, MaxRowsPerStep);
@@ -111,11 +114,12 @@ internal sealed class Eviction(NodeContext context)
             through = 0;
         }
 
-        return new Transaction([.. writes, new Write(_progressKey, IntegerValue.Format(through))], Conditions: []);
+        return new Transaction([.. writes, new Write(progressKey, IntegerValue.Format(through))], Conditions: []);
+
+        bool IsEvictable(IndexedChange row) => databases.Contains(DatabasePrefixes.Of(row.Key));
     }
 
-    private bool IsEvictable(IndexedChange row) =>
-        context.Settings.EvictableDatabases.Contains(DatabasePrefixes.Of(row.Key));
+    private bool IsNear(long quota) => quota > 0 && context.State.LiveBytes >= IClusterSettings.EvictionShare * quota;
 
     private static long SizeOf(EntryHeader header) => header.Key.Length + header.ValueBytes;
 }

@@ -74,7 +74,7 @@ internal sealed class BatchEvaluator(
     {
         get
         {
-            long quota = context.Settings.DataMaxBytes;
+            long quota = context.ClusterSettings.DataMaxBytes;
             if (quota > 0 && context.State.LiveBytes >= quota)
             {
                 return WriteRefusal.QuotaReached;

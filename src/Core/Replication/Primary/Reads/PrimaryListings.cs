@@ -83,10 +83,10 @@ internal sealed class PrimaryListings(
         var totals = new KeyTotals(
             state.KeyCounts,
             state.LiveBytes,
-            context.Settings.DataMaxBytes,
+            context.ClusterSettings.DataMaxBytes,
             eviction.EvictedKeys,
             primary.View.InSyncSet.Count(),
-            [.. context.Settings.EvictableDatabases],
+            [.. context.ClusterSettings.EvictableDatabases],
             evaluator.EventFlags,
             evaluator.ExpiredKeys,
             Math.Max(evaluator.PeakBytes, state.LiveBytes),

@@ -1,40 +1,41 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Settings.Values;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Gateway.Tests;
 
 /// <summary>A gateway without access tokens in front of nodes that have some.</summary>
-public sealed class OpenGatewayCheckTests
+public sealed class OpenGatewayTests
 {
+    private static readonly ClusterConfiguration Open = ClusterConfiguration.Empty with { Version = new(1, 1) };
+    private static readonly ClusterConfiguration Protected = Open.With(TestConfiguration.Line("ann", "admin", "one"));
+
     [Theory]
-    [InlineData(false, false, true, false)]
-    [InlineData(false, true, true, true)]
-    [InlineData(true, false, true, true)]
-    [InlineData(false, false, false, true)]
-    public void A_gateway_is_not_more_open_than_its_nodes_unless_that_is_allowed(
-        bool hasTokens,
-        bool isAllowed,
-        bool nodesHaveTokens,
-        bool serves
-    )
+    [InlineData(false, true, false)]
+    [InlineData(true, false, false)]
+    [InlineData(true, true, true)]
+    [InlineData(false, false, true)]
+    public void A_gateway_serves_only_if_it_agrees_with_its_cluster(bool requiresTokens, bool isProtected, bool serves)
     {
-        var nodes = new FakeNodes(
-            new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null, AllowOpenGateway = isAllowed } },
-            "a"
-        );
+        IConfiguration settings = new ConfigurationBuilder()
+            .AddCommandLine([$"--Diststore:Security:RequireTokens={requiresTokens}"])
+            .Build();
+        var nodes = new FakeNodes(GatewaySettings.Read(settings), "a");
         Assert.Null(nodes.Pool.Choose(preferred: null));
 
-        nodes.Report("a", state => state with { NodesWithTokens = nodesHaveTokens ? ["a"] : [] });
+        nodes.Report("a", configuration: isProtected ? Protected : Open);
 
         Assert.Equal(serves, nodes.Store.NotReadyReason is null);
         Assert.Equal(serves, nodes.Pool.Choose(preferred: null) is not null);
     }
 
     [Fact]
-    public async Task A_running_gateway_refuses_while_a_node_has_access_tokens()
+    public async Task A_running_gateway_refuses_once_its_cluster_has_access_tokens()
     {
         var nodes = new FakeNodes(new GatewaySettings { LocalCache = { MaxBytes = ByteSize.FromMiB(1) } }, "b", "a");
         ClusterDiststore store = nodes.Store;
@@ -42,8 +43,8 @@ public sealed class OpenGatewayCheckTests
         nodes.Report("b");
         Assert.Equal(ReadOutcome.NotCached, (await store.GetAsync("key", cached)).Outcome);
 
-        nodes.Report("a", static state => state with { NodesWithTokens = ["a"] });
-        nodes.Report("b"); // b knows nothing of the tokens of a
+        nodes.Report("a", configuration: Protected);
+        nodes.Report("b", configuration: Open); // b is behind
 
         string?[] reasons =
         [
@@ -52,11 +53,11 @@ public sealed class OpenGatewayCheckTests
             (await nodes.Operators.GetKeysAsync("b", after: null)).Refusal?.Text,
             (await store.WriteAsync(new Write("key", [1]))).Detail,
         ];
-        Assert.All(reasons, static reason => Assert.Contains("Security:TokensFile", reason, StringComparison.Ordinal));
+        Assert.All(reasons, static reason => Assert.Contains("RequireTokens=true", reason, StringComparison.Ordinal));
         Assert.Empty(nodes.Calls);
 
         nodes.Drop("a");
         nodes.Report("b");
-        Assert.Null(store.NotReadyReason);
+        Assert.NotNull(store.NotReadyReason);
     }
 }

@@ -1,10 +1,10 @@
 using System.ComponentModel.DataAnnotations;
 using Diststore.Server.Settings.Values;
 
-namespace Diststore.Silo.Settings.Sections;
+namespace Diststore.Server.Settings.Sections;
 
 /// <summary>The section <c>Data</c>.</summary>
-internal sealed record DataOptions
+public sealed record DataOptions
 {
     /// <summary>Holds the data of this node only; created if missing. The disk must honour fsync.</summary>
     /// <value>a directory; with --nodes, each node has a subdirectory</value>

@@ -1,10 +1,10 @@
 using System.ComponentModel.DataAnnotations;
 using Diststore.Server.Settings.Values;
 
-namespace Diststore.Silo.Settings.Sections;
+namespace Diststore.Server.Settings.Sections;
 
 /// <summary>The section <c>Masters</c>.</summary>
-internal sealed record MastersOptions
+public sealed record MastersOptions
 {
     /// <summary>
     /// If false, this node votes, caches entries and answers, but does not become a master. For a small third machine.

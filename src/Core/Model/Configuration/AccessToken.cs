@@ -1,0 +1,45 @@
+using System.Text.Json.Serialization;
+
+namespace Diststore.Core.Model.Configuration;
+
+/// <summary>The rights of an access token. Each role includes those before it.</summary>
+public enum TokenRole
+{
+    /// <summary>Reads metrics, and nothing else.</summary>
+    Metrics = 0,
+
+    /// <summary>Reads values, lists keys, watches changes, and reads the cluster's state.</summary>
+    Read = 1,
+
+    /// <summary>Writes and deletes keys, local-only ones too.</summary>
+    Write = 2,
+
+    /// <summary>Changes the roles of the masters and the configuration, and creates backups.</summary>
+    Admin = 3,
+}
+
+/// <summary>An access token, without its secret.</summary>
+/// <param name="Name">The owner. Several tokens can have the same owner, for example during a rotation.</param>
+/// <param name="Role">The role.</param>
+/// <param name="Hash">The token's SHA-256, in lower-case hex digits.</param>
+/// <param name="Prefix">The prefix of the keys that the token can use; null for all keys.</param>
+/// <param name="IsFromFile">True if a file has added the token, so that a later file can remove it.</param>
+[GenerateSerializer, Immutable, Alias("diststore.accesstoken")]
+public sealed record AccessToken(
+    [property: Id(0), JsonPropertyName("name")] string Name,
+    [property: Id(1), JsonPropertyName("role")] TokenRole Role,
+    [property: Id(2), JsonPropertyName("hash")] string Hash,
+    [property: Id(3), JsonPropertyName("prefix")] string? Prefix = null,
+    [property: Id(4), JsonPropertyName("fromFile")] bool IsFromFile = false
+)
+{
+    /// <summary>The length of an <see cref="Id"/>.</summary>
+    public const int IdLength = 8;
+
+    /// <summary>The beginning of the hash. No two tokens of a cluster have the same id.</summary>
+    [JsonIgnore]
+    public string Id => Hash[..IdLength];
+
+    /// <summary>Leaves out the hash, because a reader of the log could test guesses of a weak token with it.</summary>
+    public override string ToString() => $"{Name} ({Role.ToString().ToLowerInvariant()})";
+}

@@ -1,0 +1,114 @@
+using System.Text;
+using Diststore.Core.Model.Configuration;
+using Diststore.Server.Access;
+using Diststore.Server.Formats;
+
+namespace Diststore.Server.Settings.Cluster;
+
+/// <summary>
+/// The file of <c>diststore config apply</c>. Its lines are <c>SETTING=VALUE</c>, <c>NAME ROLE SHA256 [PREFIX]</c> for
+/// a token, and <c>revoked ID</c>. Comments begin with #. <c>Security:TokensFile</c> has the same format.
+/// </summary>
+internal static class ConfigurationText
+{
+    /// <summary>The maximum length of a file, with its comments.</summary>
+    public const int MaxBytes = 200 * 1024;
+
+    /// <exception cref="ConfigurationException">A line is invalid. The message does not quote it.</exception>
+    public static ConfigurationChange Parse(string text)
+    {
+        Dictionary<string, string> settings = [];
+        List<AccessToken> tokens = [];
+        List<string> revoked = [];
+        foreach ((int index, string line) in text.TrimStart('\uFEFF').Split('\n').Index())
+        {
+            try
+            {
+                AddLine(line.Trim());
+            }
+            catch (ConfigurationException exception)
+            {
+                throw new ConfigurationException($"Line {index + 1} is invalid. {exception.Message}");
+            }
+        }
+
+        return new ConfigurationChange
+        {
+            Settings = settings,
+            Tokens = [.. tokens],
+            Revoked = [.. revoked],
+        };
+
+        void AddLine(string line)
+        {
+            // Without separators, Split splits at any white space.
+            string[] fields = line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+            if (fields.Length == 0 || line[0] == '#')
+            {
+                return;
+            }
+
+            if (fields is ["revoked", var id])
+            {
+                ConfigurationRules.CheckId(id);
+                revoked.Add(id);
+            }
+            else if (fields.Length is 3 or 4 && RoleNames.Parse(fields[1]) is { } role)
+            {
+                AccessToken token = ParseToken(fields, role);
+                ConfigurationException.ThrowIf(tokens.Exists(other => other.Hash == token.Hash), "It repeats a token.");
+                tokens.Add(token);
+            }
+            else if (line.Split('=', 2, StringSplitOptions.TrimEntries) is [var name, var value])
+            {
+                KeyValuePair<string, string> setting = ClusterSettings.Normalize(name, value);
+                ConfigurationException.ThrowIf(settings.ContainsKey(setting.Key), "It repeats a setting.");
+                settings.Add(setting.Key, setting.Value);
+            }
+            else
+            {
+                throw new ConfigurationException(
+                    "It must be 'NAME metrics|read|write|admin SHA256 [PREFIX]', 'revoked ID' or 'SETTING=VALUE'."
+                );
+            }
+        }
+    }
+
+    public static string Format(ClusterConfiguration configuration)
+    {
+        var text = new StringBuilder();
+        foreach ((string name, string value) in ClusterSettings.Of(configuration).Values)
+        {
+            text.Append($"{name}={value}\n");
+        }
+
+        foreach (AccessToken token in configuration.Tokens)
+        {
+            string prefix = token.Prefix is null ? "" : $" {AuditLog.Encode(token.Prefix)}";
+            text.Append($"{token.Name} {RoleNames.Of(token.Role)} {token.Hash}{prefix}\n");
+        }
+
+        foreach (string id in configuration.Revoked)
+        {
+            text.Append($"revoked {id}\n");
+        }
+
+        return text.ToString();
+    }
+
+    private static AccessToken ParseToken(string[] fields, TokenRole role)
+    {
+        string? prefix = null;
+        if (fields is [_, _, _, var encoded])
+        {
+            bool isValid =
+                HeaderText.IsVisibleAscii(encoded)
+                && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _);
+            ConfigurationException.ThrowIf(!isValid, "The prefix must be percent-encoded.");
+        }
+
+        var token = new AccessToken(fields[0], role, fields[2].ToLowerInvariant(), prefix, IsFromFile: true);
+        ConfigurationRules.Check(token);
+        return token;
+    }
+}

@@ -1,0 +1,159 @@
+using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
+using Diststore.Core.Paxos;
+using Diststore.Core.Replication;
+using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Settings;
+
+namespace Diststore.Silo.Configuration;
+
+/// <summary>Checks an operator's change against the cluster's state, stores it, and spreads it. Thread-safe.</summary>
+internal sealed class ConfigurationChanger(
+    ConfigurationStore store,
+    SiloSettings settings,
+    Node node,
+    NodeServices services,
+    ITransport transport,
+    IGrainFactory grains,
+    EventRecorder events,
+    TimeProvider time
+) : IConfigurationChanger
+{
+    // Below the 5 s for which a gateway waits for the whole change.
+    private static readonly TimeSpan ConfirmationTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan ConfirmationPause = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Throws if the cluster cannot take a change in its present state.</summary>
+    /// <param name="former">The configuration before the change.</param>
+    /// <param name="next">The configuration after the change.</param>
+    /// <param name="mastersInSync">The number of masters that are in sync and answer.</param>
+    /// <param name="bytesAtRisk">The size of the data; 0 if the operator allows eviction.</param>
+    public static void Check(
+        ClusterConfiguration former,
+        ClusterConfiguration next,
+        int mastersInSync,
+        long bytesAtRisk
+    )
+    {
+        // Otherwise any client of an open cluster could lock out all others.
+        ConfigurationException.ThrowIf(
+            former.Tokens.Length == 0 && next.Tokens.Length > 0,
+            "This cluster is open, so only root on a node can create its first token: diststore token recover"
+        );
+
+        var before = ClusterSettings.Of(former);
+        var after = ClusterSettings.Of(next);
+        ConfigurationException.ThrowIf(
+            after.MinInSync > before.MinInSync && mastersInSync < after.MinInSync,
+            "Masters:MinInSync=2 would stop all writes. Try again when 'diststore cluster' shows two masters in sync."
+        );
+
+        bool hasFurtherDatabase = after.EvictableDatabases.Except(before.EvictableDatabases).Any();
+        bool hasLessRoom = after.EvictableDatabases.Count > 0 && after.DataMaxBytes < before.DataMaxBytes;
+        ConfigurationException.ThrowIf(
+            (hasFurtherDatabase || hasLessRoom) && bytesAtRisk >= IClusterSettings.EvictionShare * after.DataMaxBytes,
+            $"This change would evict keys of the databases {string.Join(", ", after.EvictableDatabases)}. "
+                + "To confirm that, add --yes."
+        );
+    }
+
+    public async Task<ConfigurationResult> ChangeAsync(ConfigurationChange change)
+    {
+        if (change.ReplacesTokens && settings.Local.ReplacesTokens && settings.Cluster.Join.Count == 0)
+        {
+            return new ConfigurationResult
+            {
+                Refusal =
+                    "Nothing was changed. This node has no Cluster:Join, so its next start would replace these "
+                    + "tokens with those of its own settings. Edit Security:TokensFile, or use 'diststore token'.",
+            };
+        }
+
+        if (change.Settings.Count > 0)
+        {
+            await node.Access.GetStatusAsync(); // renews what the node knows of the masters
+        }
+
+        ClusterConfiguration former = store.Current;
+        ClusterConfiguration next;
+        try
+        {
+            next = await store.ChangeAsync(stored =>
+            {
+                former = stored;
+                ClusterConfiguration changed = stored.Apply(change);
+                Check(stored, changed, CountMasters(), change.AllowsEviction ? 0 : FindDataBytes());
+                return changed;
+            });
+        }
+        catch (ConfigurationException exception)
+        {
+            return new ConfigurationResult { Refusal = $"Nothing was changed. {exception.Message}" };
+        }
+        catch (MetadataUnavailableException exception)
+        {
+            return new ConfigurationResult { Doubt = $"{exception.Message.TrimEnd('.')}; repeat the change later" };
+        }
+
+        string[] changes = ConfigurationRules.Describe(change, former, next);
+        if (next.Version != former.Version)
+        {
+            events.ConfigurationChanged(string.Join("; ", changes), change.RequestedBy);
+        }
+
+        return new ConfigurationResult { Changes = changes, Unconfirmed = await SpreadAsync(next.Version) };
+    }
+
+    // A new cluster elects its masters only with the first request for a key. Until then, the candidates count.
+    private int CountMasters() =>
+        node.KnownView is null
+            ? node.LastReplies.Count(static reply => reply.CanTakeRole)
+            : node.Availability.InSync.Length;
+
+    private long FindDataBytes()
+    {
+        if (node.KnownView is not { } view)
+        {
+            return node.LastReplies.Sum(static reply => reply.Details.LiveBytes);
+        }
+
+        // A primary that has not answered may have any amount.
+        return node.LastReplies.FirstOrDefault(reply => reply.Id == view.Primary)?.Details.LiveBytes ?? long.MaxValue;
+    }
+
+    // Returns the processes that have not confirmed the version in time. A node that is down may be only cut off.
+    private async Task<string[]> SpreadAsync(ConfigurationVersion version)
+    {
+        long startedAt = time.GetTimestamp();
+        string[] nodes = [.. transport.Members];
+        List<Confirmation> replies = [.. nodes.Select(static name => new Confirmation(name, Guid.Empty, false))];
+        string[] unconfirmed = nodes;
+        while (unconfirmed.Length > 0 && time.GetElapsedTime(startedAt) < ConfirmationTimeout)
+        {
+            await Task.Delay(ConfirmationPause, time);
+            Confirmation[][] round = await Task.WhenAll(nodes.Select(AskAsync));
+            replies = [.. replies.Union(round.SelectMany(static reply => reply))];
+            unconfirmed =
+            [
+                .. replies
+                    .GroupBy(static reply => (reply.Name, reply.GatewayId))
+                    .Where(static process => !process.Any(static reply => reply.HasVersion))
+                    .Select(static process => process.Key.Name),
+            ];
+        }
+
+        return [.. unconfirmed.Union(services.Down().Select(static down => down.Name).Except(nodes))];
+
+        async Task<Confirmation[]> AskAsync(string name)
+        {
+            Task<Confirmation[]> call = grains.GetGrain<IStatsGrain>(name).ConfirmAsync(version);
+            await call.WaitAsync(ConfirmationTimeout / 3, time).IgnoreFailure();
+            return call.IsCompletedSuccessfully ? await call : [];
+        }
+    }
+}

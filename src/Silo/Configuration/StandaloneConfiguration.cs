@@ -1,0 +1,57 @@
+using Diststore.Core.Model.Configuration;
+using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Settings;
+
+namespace Diststore.Silo.Configuration;
+
+/// <summary>The configuration of a process without <c>Cluster:Join</c>. Its file is the only original.</summary>
+internal sealed class StandaloneConfiguration(SiloSettings settings) : ConfigurationStore(settings.Configuration)
+{
+    // Runs one change at a time, so a hanging disk blocks only one thread.
+    private readonly TaskFactory _changes = new(new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
+
+    /// <summary>Changes the file, and returns its new content. The caller must hold the data directory.</summary>
+    public static ClusterConfiguration ChangeFile(ConfigurationFile file, ConfigurationChange change)
+    {
+        ClusterConfiguration saved = file.Read() ?? Founding.NextGeneration(ClusterConfiguration.Empty);
+        ClusterConfiguration next = saved.Apply(change);
+        if (next != saved)
+        {
+            file.Save(next);
+        }
+
+        return next;
+    }
+
+    public override Task LoadAsync(Action<string> onWaiting, CancellationToken stop)
+    {
+        // The settings count at the start of the process, but not at the restart of one of its nodes.
+        if (!Copy.FirstRead.IsCompleted)
+        {
+            try
+            {
+                Copy.Adopt(ChangeFile(settings.ConfigurationFile, settings.Local));
+            }
+            catch (ConfigurationException exception)
+            {
+                throw new ConfigurationException(
+                    $"{settings.Node.Name} cannot apply its tokens and settings to the configuration in "
+                        + $"{settings.ConfigurationFile.Folder}. {exception.Message}"
+                );
+            }
+        }
+
+        ConfigurationException.ThrowIf(Copy.Refusal is not null, $"{settings.Node.Name} cannot start: {Copy.Refusal}.");
+        return Task.CompletedTask;
+    }
+
+    public override Task<ClusterConfiguration> ChangeAsync(Func<ClusterConfiguration, ClusterConfiguration> change) =>
+        _changes.StartNew(() =>
+        {
+            ClusterConfiguration next = change(Current);
+            settings.ConfigurationFile.Save(next);
+            Copy.Adopt(next);
+            return next;
+        });
+}

@@ -1,0 +1,234 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Configuration;
+using Diststore.Core.Paxos;
+using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Settings;
+
+namespace Diststore.Silo.Configuration;
+
+/// <summary>
+/// The configuration of a cluster with <c>Cluster:Join</c>. The voters have the original. This process takes it from
+/// each of its reads of the cluster metadata, and saves a copy for the case that the voters are lost.
+/// </summary>
+internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDisposable
+{
+    // An attempt fails only if another change succeeds. So this many operators can make a change at the same time.
+    private const int MaxAttempts = 50;
+
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan SaveTimeout = TimeSpan.FromMilliseconds(500);
+
+    private readonly MetadataClient _metadata;
+    private readonly Func<Task<FoundingOffer[]>> _askFounders;
+    private readonly ConfigurationFile _file;
+    private readonly ILogger _logger;
+    private readonly SingleFlight<string?> _fetches;
+    private readonly SingleFlight<bool> _saves;
+    private volatile MetadataDocument? _adopted;
+    private volatile ClusterConfiguration? _saved; // the content of the file, as far as it is known
+    private volatile bool _isFetching;
+    private volatile string? _fetchProblem;
+    private volatile string? _saveProblem;
+
+    /// <param name="metadata">The client through which this process reads the cluster metadata.</param>
+    /// <param name="askFounders">Returns the offers of all nodes of <c>Cluster:Join</c>, or throws.</param>
+    /// <param name="settings">The settings of this process.</param>
+    /// <param name="logger">The log.</param>
+    public VotersConfiguration(
+        MetadataClient metadata,
+        Func<Task<FoundingOffer[]>> askFounders,
+        SiloSettings settings,
+        ILogger logger
+    )
+        : base(settings.Configuration)
+    {
+        _metadata = metadata;
+        _askFounders = askFounders;
+        _file = settings.ConfigurationFile;
+        _logger = logger;
+        _fetches = new SingleFlight<string?>(FetchAsync);
+        _saves = new SingleFlight<bool>(() => Task.Run(TrySave));
+        metadata.ValueRead += OnMetadataRead;
+        try
+        {
+            _saved = _file.Read();
+        }
+        catch (ConfigurationException exception)
+        {
+            LogProblem(exception.Message); // the voters' configuration will replace the file
+        }
+    }
+
+    public override IEnumerable<string> Warnings
+    {
+        get
+        {
+            if (_fetchProblem is { } problem)
+            {
+                yield return $"its tokens and cluster-wide settings may be out of date: {problem.TrimEnd('.')}";
+            }
+
+            if (_saveProblem is { } notSaved)
+            {
+                yield return notSaved.TrimEnd('.');
+            }
+        }
+    }
+
+    /// <summary>Replaces the voters' configuration by compare-and-swap, and returns the stored document.</summary>
+    /// <param name="metadata">Reaches the voters.</param>
+    /// <param name="change">Gets null if the voters have no configuration. Runs again after a conflict.</param>
+    /// <exception cref="MetadataUnavailableException">The outcome is unknown.</exception>
+    public static async Task<MetadataDocument> ReplaceAsync(
+        MetadataClient metadata,
+        Func<ClusterConfiguration?, Task<ClusterConfiguration>> change
+    )
+    {
+        MetadataValue value = await metadata.GetAsync();
+        for (int attempt = 0; attempt < MaxAttempts; attempt++)
+        {
+            MetadataDocument stored = value.Get(DocumentKind.Configuration);
+            ClusterConfiguration? former = stored.Content is [] ? null : ConfigurationRules.FromJson(stored.Content);
+            ClusterConfiguration next = await change(former);
+            if (next == former)
+            {
+                return stored;
+            }
+
+            var swap = new DocumentChange(Guid.NewGuid(), DocumentKind.Configuration, stored.Tag, next.ToJson());
+            ProposalReply reply = await metadata.ChangeAsync(swap);
+            if (reply.Outcome == ProposalOutcome.Done)
+            {
+                return new MetadataDocument(swap.Tag, swap.Content);
+            }
+
+            value = reply.Value;
+        }
+
+        throw new MetadataUnavailableException("too many other changes of the configuration are under way");
+    }
+
+    public override void CatchUp(ConfigurationVersion seen)
+    {
+        if (seen.IsNewerThan(Current.Version))
+        {
+            BeginFetch();
+        }
+    }
+
+    public override async Task LoadAsync(Action<string> onWaiting, CancellationToken stop)
+    {
+        var logFilter = new RetryLog();
+        while ((await _fetches.NextAsync().WaitAsync(stop) ?? Copy.Refusal) is { } problem)
+        {
+            onWaiting(problem);
+            if (logFilter.OnFailure(problem))
+            {
+                LogWaiting(problem);
+            }
+
+            await Task.Delay(RetryPause, stop);
+        }
+    }
+
+    public override async Task<ClusterConfiguration> ChangeAsync(
+        Func<ClusterConfiguration, ClusterConfiguration> change
+    )
+    {
+        MetadataDocument stored = await ReplaceAsync(_metadata, async former => change(await RepairAsync(former)));
+        ClusterConfiguration next = ConfigurationRules.FromJson(stored.Content);
+        Copy.Adopt(next);
+        _adopted = stored;
+        bool isAdopted = Current.Version.Includes(next.Version);
+        _fetchProblem = isAdopted ? null : "the voters have an older generation of them; restart this node";
+        await SaveAsync();
+        return next;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _metadata.ValueRead -= OnMetadataRead;
+        await SaveAsync();
+    }
+
+    private async Task<ClusterConfiguration> RepairAsync(ClusterConfiguration? stored)
+    {
+        if (stored is null)
+        {
+            return Founding.Decide(await _askFounders());
+        }
+
+        bool isMember = Copy.FirstRead.IsCompleted;
+        ClusterConfiguration? own = isMember ? Current : _saved;
+        return own is null ? stored : Founding.Reconcile(stored, own, isMember);
+    }
+
+    private void OnMetadataRead(MetadataValue value)
+    {
+        // A fetch reads the metadata too. If that read began the next fetch, a lasting problem would cause a busy loop.
+        if (_isFetching || _adopted is not { } adopted)
+        {
+            return;
+        }
+
+        bool hasProblem = _fetchProblem is not null || _saveProblem is not null;
+        if (hasProblem || value.Get(DocumentKind.Configuration).Tag != adopted.Tag)
+        {
+            BeginFetch();
+        }
+    }
+
+    // The fetch runs on the thread pool, because the caller's scheduler can end with its node.
+    private void BeginFetch() => _ = Task.Run(_fetches.JoinAsync);
+
+    // Returns the reason for a failure, or null.
+    private async Task<string?> FetchAsync()
+    {
+        _isFetching = true;
+        try
+        {
+            await ChangeAsync(static configuration => configuration);
+            return null;
+        }
+        catch (Exception exception)
+        {
+            _fetchProblem = exception.Message;
+            return exception.Message;
+        }
+        finally
+        {
+            _isFetching = false;
+        }
+    }
+
+    // A disk that hangs must not hold up a revocation. The save goes on after the timeout.
+    private async Task SaveAsync() => await _saves.NextAsync().WaitAsync(SaveTimeout).IgnoreFailure();
+
+    private bool TrySave()
+    {
+        ClusterConfiguration current = Current;
+        try
+        {
+            if (current.Version != default && current.Version != _saved?.Version)
+            {
+                _file.Save(current);
+                _saved = current;
+            }
+
+            _saveProblem = null;
+            return true;
+        }
+        catch (ConfigurationException exception)
+        {
+            _saveProblem = exception.Message;
+            return false;
+        }
+    }
+
+    [LoggerMessage(3300, LogLevel.Warning, "Waiting for the cluster's configuration: {Reason}")]
+    private partial void LogWaiting(string reason);
+
+    [LoggerMessage(3301, LogLevel.Warning, "{Problem}")]
+    private partial void LogProblem(string problem);
+}

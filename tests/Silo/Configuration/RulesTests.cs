@@ -1,0 +1,182 @@
+using System.Text;
+using Diststore.Core.Model.Configuration;
+using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Configuration;
+using static Diststore.Silo.Tests.Configuration.Tokens;
+
+namespace Diststore.Silo.Tests.Configuration;
+
+/// <summary>The functions that change the configuration.</summary>
+public sealed class RulesTests
+{
+    private static readonly ClusterConfiguration Founded = ClusterConfiguration.Empty.Apply(FileWith("admin", "old"));
+
+    [Fact]
+    public void A_file_removes_only_tokens_of_earlier_files_and_never_that_of_the_caller()
+    {
+        ClusterConfiguration before = Founded.Apply(Create("by-hand"));
+        ConfigurationChange file = FileWith("new") with { Kept = [Named("admin").Id], Revoked = [Named("admin").Id] };
+        ClusterConfiguration after = before.Apply(file);
+
+        Assert.Equal(["admin", "by-hand", "new"], after.Names());
+        Assert.Equal([Named("old").Id], after.Revoked);
+        Assert.StartsWith("kept the token admin", ConfigurationRules.Describe(file, before, after)[^1]);
+        Assert.Same(after, after.Apply(file));
+    }
+
+    [Fact]
+    public void An_old_file_revives_no_token()
+    {
+        ConfigurationChange export = ConfigurationText.Parse(ConfigurationText.Format(Founded));
+        Assert.Equal(["admin"], Founded.Apply(Revoke("old")).Apply(export).Names());
+        Assert.Equal(["admin"], Founded.Apply(FileWith("admin")).Apply(export).Names());
+    }
+
+    [Fact]
+    public void An_export_brings_tokens_settings_and_revocations_to_a_new_cluster()
+    {
+        AccessToken shop = Named("shop") with { Role = TokenRole.Write, Prefix = "a b/ä%" };
+        ClusterConfiguration lost = Founded
+            .Apply(Revoke("old"))
+            .Apply(Parse("data:maxbytes = 2048 MiB;Redis:EvictableDatabases=3, 1") with { Tokens = [shop] });
+        string export = ConfigurationText.Format(lost);
+
+        Assert.Contains("Data:MaxBytes=2 GiB\nRedis:EvictableDatabases=1,3\n", export);
+        Assert.Equal(export, ConfigurationText.Format(Founded.Apply(ConfigurationText.Parse(export))));
+    }
+
+    [Fact]
+    public void A_file_changes_the_role_of_its_own_token_only()
+    {
+        ConfigurationChange file = FileWith("admin", "old", "by-hand");
+        AccessToken[] demoted = [.. file.Tokens.Select(static token => token with { Role = TokenRole.Metrics })];
+        ClusterConfiguration after = Founded
+            .Apply(Create("by-hand"))
+            .Apply(new() { Tokens = demoted, Kept = [Named("admin").Id] });
+        Assert.Equal([TokenRole.Admin, TokenRole.Metrics, TokenRole.Admin], after.Tokens.Select(token => token.Role));
+    }
+
+    [Fact]
+    public void A_revoked_token_cannot_be_created_again() =>
+        AssertRefused("was revoked", () => Founded.Apply(Revoke("old")).Apply(Create("old")));
+
+    [Fact]
+    public void A_surviving_copy_overrules_a_second_founding_unless_it_belongs_to_another_cluster()
+    {
+        ClusterConfiguration saved = Founded.Apply(Revoke("old")).Apply(Create("shop"));
+        ClusterConfiguration again = FoundWith("admin", "old");
+        ClusterConfiguration repaired = Founding.Reconcile(again, saved, isMember: false);
+        Assert.Equal(["admin", "shop"], repaired.Names());
+        Assert.True(repaired.Version.IsNewerThan(again.Version));
+        Assert.Same(repaired, Founding.Reconcile(repaired, saved, isMember: true));
+
+        ClusterConfiguration changed = again with
+        {
+            Version = again.Version with { Number = saved.Version.Number + 1 },
+        };
+        Assert.Equal(["admin"], Founding.Reconcile(changed, saved, isMember: false).Names());
+
+        ClusterConfiguration other = FoundWith("other");
+        Assert.Same(other, Founding.Reconcile(other, saved, isMember: false));
+        Assert.Same(other, Founding.Reconcile(other, saved with { Tokens = [] }, isMember: true));
+
+        static ClusterConfiguration FoundWith(params string[] names) =>
+            Founding.Decide([new FoundingOffer("a", RequiresTokens: true, FileWith(names), Saved: null)]);
+    }
+
+    [Fact]
+    public void A_change_after_a_restore_is_newer_than_the_changes_that_were_lost()
+    {
+        long yesterday = DateTimeOffset.UtcNow.AddDays(-1).ToUnixTimeMilliseconds();
+        ClusterConfiguration restored = Founded with { Version = new(Generation: 1, yesterday) };
+        Assert.True(restored.Apply(Revoke("old")).Version.IsNewerThan(new(Generation: 1, yesterday + 1000)));
+    }
+
+    [Fact]
+    public void The_last_admin_token_stays() =>
+        AssertRefused("No admin token would remain", () => Founded.Apply(Revoke("old")).Apply(Revoke("admin")));
+
+    [Theory]
+    [InlineData("Masters:MinInSync=3", "Masters:MinInSync is invalid")]
+    [InlineData("Masters:RestartGrace=5", "hh:mm:ss")]
+    [InlineData("Masters:Eligible=false", "keeps only the settings")]
+    [InlineData("Redis:Scripts=", "true or false")]
+    [InlineData("Data:MaxBytes=", "takes a size")]
+    [InlineData("Redis:EvictableDatabases=1", "needs a quota")]
+    [InlineData("Data:MaxBytes=1;Redis:EvictableDatabases=0", "from 1 to 15")]
+    public void An_invalid_setting_is_refused(string file, string reason) =>
+        AssertRefused(reason, () => Founded.Apply(Parse(file)));
+
+    [Fact]
+    public void A_full_configuration_refuses_tokens_but_never_a_revocation()
+    {
+        ClusterConfiguration full = Founded with
+        {
+            Revoked = [.. Enumerable.Range(0, ClusterConfiguration.MaxRevoked).Select(static i => $"{i:x8}")],
+        };
+        string[] names = [.. Enumerable.Range(0, 400).Select(static i => $"program-{i}")];
+        AssertRefused("would exceed", () => full.Apply(Create(names)));
+
+        ClusterConfiguration after = full.Apply(Create(names[..300])).Apply(Revoke("old"));
+        Assert.Equal([.. full.Revoked[1..], Named("old").Id], after.Revoked);
+        Assert.Same(after, after.Apply(new ConfigurationChange { Revoked = full.Revoked }));
+    }
+
+    [Theory]
+    [InlineData("", "Masters:MinInSync=2", 1, "two masters in sync")]
+    [InlineData("", "Masters:MinInSync=2", 2, null)]
+    [InlineData("Masters:MinInSync=2", "Redis:Scripts=false", 0, null)]
+    [InlineData("Masters:MinInSync=2", "Masters:MinInSync=1", 0, null)]
+    [InlineData("", "Data:MaxBytes=10", 2, null)]
+    [InlineData("Data:MaxBytes=1000", "Redis:EvictableDatabases=1", 2, "would evict")]
+    [InlineData("Data:MaxBytes=1100", "Redis:EvictableDatabases=1", 2, null)]
+    [InlineData("Data:MaxBytes=2000;Redis:EvictableDatabases=1", "Data:MaxBytes=1000", 2, "would evict")]
+    [InlineData("Data:MaxBytes=500;Redis:EvictableDatabases=1", "Data:MaxBytes=1000", 2, null)]
+    public void A_change_must_suit_a_cluster_with_950_bytes(string before, string change, int masters, string? reason)
+    {
+        ClusterConfiguration former = Founded.Apply(Parse(before));
+        Exception? refusal = Record.Exception(() =>
+            ConfigurationChanger.Check(former, former.Apply(Parse(change)), masters, bytesAtRisk: 950)
+        );
+        Assert.Contains(reason ?? "allowed", refusal?.Message ?? "allowed");
+    }
+
+    [Fact]
+    public void No_client_can_give_an_open_cluster_a_token() =>
+        AssertRefused("token recover", () => ConfigurationChanger.Check(ClusterConfiguration.Empty, Founded, 2, 0));
+
+    [Fact]
+    public void A_copy_is_ordered_by_generation_and_then_by_number()
+    {
+        var copy = new ConfigurationCopy(requiresTokens: true);
+        copy.Adopt(Founded.Apply(Revoke("old")) with { Version = new(Generation: 2, Number: 5) });
+        copy.Adopt(Founded with { Version = new(Generation: 2, Number: 4) });
+        copy.Adopt(Founded with { Version = new(Generation: 1, Number: 9) });
+        Assert.False(copy.Accepts("old"));
+
+        copy.Adopt(Founded with { Version = new(Generation: 3, Number: 1) });
+        Assert.True(copy.Accepts("old"));
+    }
+
+    [Fact]
+    public void The_stored_form_stays_readable()
+    {
+        string json = $$$"""
+            {"version":{"generation":7,"number":2},
+            "tokens":[{"name":"a","role":2,"hash":"{{{Named("a").Hash}}}","prefix":"p/","fromFile":true}],
+            "revoked":["0123abcd"],"settings":{"Masters:MinInSync":"2","Of:ANewerRelease":"1"}}
+            """;
+        ClusterConfiguration read = ConfigurationRules.FromJson(Encoding.UTF8.GetBytes(json));
+
+        Assert.Equal(new ConfigurationVersion(7, 2), read.Version);
+        Assert.Equal([Named("a") with { Role = TokenRole.Write, Prefix = "p/", IsFromFile = true }], read.Tokens);
+        Assert.Equal(["0123abcd"], read.Revoked);
+        Assert.Equal(2, ClusterSettings.Of(read).MinInSync);
+    }
+
+    private static ConfigurationChange Parse(string lines) => ConfigurationText.Parse(lines.Replace(';', '\n'));
+
+    private static void AssertRefused(string reason, Action change) =>
+        Assert.Contains(reason, Assert.Throws<ConfigurationException>(change).Message);
+}
