@@ -49,6 +49,30 @@ public sealed class ClusterProbeTests
         Assert.All(results.Split('\n'), line => Assert.Equal($"{frozen} silent", line));
     }
 
+    // Many probes run at once, so that some resets arrive between the connect and the handshake.
+    [Fact]
+    public async Task A_connection_that_is_reset_at_once_has_a_result()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        using var stop = new CancellationTokenSource();
+        Task resetting = Task.Run(async () =>
+        {
+            while (true)
+            {
+                using Socket accepted = await listener.AcceptSocketAsync(stop.Token);
+                accepted.Close(timeout: 0);
+            }
+        });
+
+        PeerIdentity identity = ClusterKey.IdentityOf(Key, PeerRole.Node, "b");
+        var probe = new ClusterProbe("diststore", new Release(Protocol: 1, "b"), ClusterPort.Voter, identity);
+        string results = await probe.RunAsync(Enumerable.Repeat($"{listener.LocalEndpoint}", 40));
+        Assert.Equal(40, results.Split('\n').Length);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => resetting);
+    }
+
     private static async Task ServeAsync(TcpListener listener, CancellationToken stop)
     {
         await using ServiceProvider services = new ServiceCollection().AddLogging().BuildServiceProvider();

@@ -52,7 +52,15 @@ public sealed class ClusterProbe(string clusterId, Release release, ClusterPort 
                 return isClosed ? Refused : Silent;
             }
 
-            result = await ShakeHandsAsync(socket);
+            try
+            {
+                result = await ShakeHandsAsync(socket);
+            }
+            catch (SocketException)
+            {
+                // The node has reset the connection before the handshake began, because this process was too slow.
+                result = Silent;
+            }
         }
 
         return result;
