@@ -91,8 +91,8 @@ replace_on() {
 
 warns_of_versions() { [[ $(on a diststore check || true) == *"versions differ"* ]]; }
 
-# roll PACKAGE FROM TO: replaces the version FROM on all machines, in the order of the runbook. The primary is killed
-# while only it and the gateway have the former version.
+# roll PACKAGE FROM TO: replaces the version FROM on one node after the other. The primary is killed while only it
+# and the gateway have the former version.
 roll() {
   local primary secondary third name synced
   primary=$(of_view primary) secondary=$(of_view secondary)
@@ -116,10 +116,58 @@ roll() {
   start_clients gateway
   replace_on "$primary" "$1" "$3"
   end_clients
+}
 
+# permit_is_free NAME: fails unless a node with another name gets the restart permit from this machine's voters.
+permit_is_free() {
+  local permit=(timeout 60 diststored --config /etc/diststore/diststore.json --Diststore:Node:Name=other --restart-permit)
+  [[ $(on "$1" "${permit[@]}" take </dev/null) == taken ]] || fail "the restart permit was not released"
+  on "$1" "${permit[@]}" release </dev/null >/dev/null
+}
+
+# nodes_down: prints a line with the letters of the nodes that refuse connections, which curl reports as 7.
+nodes_down() {
+  local name status
+  for name in a b c; do
+    status=0
+    ask -o /dev/null -m 1 "http://${address[$name]}:8181/health/ready" || status=$?
+    if ((status == 7)); then printf %s "$name"; fi
+  done
+  echo
+}
+
+# replace_at_once PACKAGE VERSION: installs a package on all nodes at the same time, as Ansible does.
+replace_at_once() {
+  local name process synced installations=() began=$SECONDS
+  synced=$(full_syncs)
+  start_clients gateway
+  for name in a b c web; do
+    install_on "$name" "$1" &
+    installations+=($!)
+  done
+  for process in "${installations[@]}"; do
+    while [[ -e /proc/$process ]]; do
+      nodes_down >>"$work/down"
+      ((SECONDS < began + 600)) || fail "the installations do not end"
+      sleep 0.5
+    done
+    wait "$process"
+  done
+  if grep -m 1 .. "$work/down"; then fail "these nodes were down at the same time"; fi
+  for name in a b c; do grep -qx "$name" "$work/down" || fail "$name was not restarted"; done
+  two_masters || fail "the installations ended before there were two masters again"
+  for name in a b c web; do until_ok 30 "$name runs $2" runs "$name" "$2"; done
+  echo "all nodes run $2 after $((SECONDS - began)) s"
+  end_clients
+  (($(full_syncs) == synced)) || fail "$(($(full_syncs) - synced)) full syncs during the installations"
+  permit_is_free a
+}
+
+# finish_on_gateway PACKAGE VERSION: installs a package on the last machine, and checks the cluster and its data.
+finish_on_gateway() {
   # While the gateway restarts, it answers 503 or cannot be reached, which curl reports as 000.
   start_clients web
-  replace_on gateway "$1" "$3"
+  replace_on gateway "$1" "$2"
   end_clients '000|503'
 
   on a diststore check --nodes a,b,c,web --gateways 1 --wait 2m
@@ -152,6 +200,9 @@ test_upgrade() {
   set_up_old_cluster
   step "the upgrade to $new, under load"
   roll "$package" "$old" "$new"
-  step "the rollback to $old, under load"
-  roll "$old_package" "$new" "$old"
+  finish_on_gateway "$package" "$new"
+  # The installed package takes the restart permit. So it is the rollback that tests the permit of the new package.
+  step "the rollback to $old on all nodes at once, under load"
+  replace_at_once "$old_package" "$old"
+  finish_on_gateway "$old_package" "$old"
 }

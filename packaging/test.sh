@@ -201,11 +201,13 @@ syncing
 shorten_timeout
 if on lone dpkg --unpack /tmp/package.deb >>"$work/lone.log" 2>&1; then fail "an upgrade stopped a node while the other master syncs"; fi
 [[ $(<"$work/lone/run/diststored.pid") == "$before" && -e /proc/$before && $(state) == "$installed" ]] || fail "a refused upgrade changed something"
+permit_is_free lone
 in_sync
 on lone dpkg --unpack /tmp/package.deb >>"$work/lone.log" 2>&1 || fail "an upgrade was refused with two masters in sync"
 syncing
 shorten_timeout
 if on lone dpkg --configure -a >>"$work/lone.log" 2>&1; then fail "an upgrade succeeded without a second master"; fi
+[[ -e $work/lone/var/lib/misc/diststore.restart-permit ]] || fail "an unfinished upgrade has released the permit"
 in_sync
 on lone dpkg --configure -a >>"$work/lone.log" 2>&1 || fail "an upgrade does not continue with two masters"
 has "$(state)" "+next install ok installed"
@@ -219,6 +221,7 @@ if on lone dpkg -i /tmp/package.deb >>"$work/lone.log" 2>&1; then fail "an upgra
 cat "$work/settings" >"$settings"
 install_on lone "$work/next.deb"
 [[ $(on lone diststore get greeting) == hello ]] || fail "the node does not run after the second upgrade"
+permit_is_free lone
 
 step "removed, then purged"
 on lone dpkg -r diststore >>"$work/lone.log" 2>&1
@@ -283,6 +286,7 @@ test_growth
 test_web_servers
 test_tokens
 test_failover
+test_replacement
 hides_secrets a b c web gateway
 power_off a b c web gateway
 test_upgrade

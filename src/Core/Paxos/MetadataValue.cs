@@ -13,6 +13,9 @@ public enum DocumentKind
 
     /// <summary>The access tokens and the cluster-wide settings.</summary>
     Configuration = 2,
+
+    /// <summary>The name of the node that may make a planned restart now.</summary>
+    RestartPermit = 3,
 }
 
 /// <summary>A document of the cluster metadata.</summary>
@@ -51,6 +54,10 @@ public sealed record MetadataValue(
     [JsonPropertyName("configuration")]
     public MetadataDocument? Configuration { get; init; }
 
+    /// <summary>The name of the node that may make a planned restart now; null if none was ever stored.</summary>
+    [JsonPropertyName("restartPermit")]
+    public MetadataDocument? RestartPermit { get; init; }
+
     /// <summary>Returns a document.</summary>
     public MetadataDocument Get(DocumentKind kind) =>
         kind switch
@@ -58,6 +65,7 @@ public sealed record MetadataValue(
             DocumentKind.Membership => Membership,
             DocumentKind.View => View,
             DocumentKind.Configuration => Configuration ?? MetadataDocument.None,
+            DocumentKind.RestartPermit => RestartPermit ?? MetadataDocument.None,
             _ => throw new ArgumentOutOfRangeException(nameof(kind)),
         };
 
@@ -68,6 +76,7 @@ public sealed record MetadataValue(
             DocumentKind.Membership => this with { Membership = document },
             DocumentKind.View => this with { View = document },
             DocumentKind.Configuration => this with { Configuration = document },
+            DocumentKind.RestartPermit => this with { RestartPermit = document },
             _ => throw new ArgumentOutOfRangeException(nameof(kind)),
         };
 }

@@ -31,6 +31,7 @@ internal static class OfflineOperations
             OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
             OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
             OfflineAction.AddAdmin => await AddAdminAsync(request.Argument, settings),
+            OfflineAction.RestartPermit => await ChangeRestartPermitAsync(request.Argument, settings),
             OfflineAction.Empty => DeleteStore(settings, request.IsDryRun),
             _ => RestoreCluster(request, settings),
         };
@@ -65,6 +66,26 @@ internal static class OfflineOperations
         }
 
         return await ask(voters);
+    }
+
+    // Returns one word, for scripts.
+    private static async Task<string> ChangeRestartPermitAsync(string request, SiloSettings settings)
+    {
+        if (request is not ("take" or "release"))
+        {
+            throw new ConfigurationException($"--restart-permit needs 'take' or 'release', not '{request}'.");
+        }
+
+        if (settings.Cluster.Join.Count == 0)
+        {
+            return VoterOperator.PermitNotNeeded;
+        }
+
+        using var voters = new VoterOperator(settings.Voter, settings);
+        TimeProvider time = TimeProvider.System;
+        return request == "take"
+            ? await voters.TakeRestartPermitAsync(settings.Masters.Eligible, Console.Error.WriteLine, time)
+            : await voters.ReleaseRestartPermitAsync(time);
     }
 
     private static async Task<string> AddAdminAsync(string hash, SiloSettings settings)

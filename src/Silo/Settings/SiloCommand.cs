@@ -51,6 +51,9 @@ internal enum OfflineAction
 
     /// <summary>Adds an admin token by its hash.</summary>
     AddAdmin,
+
+    /// <summary>Takes or releases the permit for a planned restart.</summary>
+    RestartPermit,
 }
 
 /// <summary>An operation that the process runs instead of its nodes.</summary>
@@ -95,6 +98,11 @@ internal sealed class SiloCommand : DaemonCommand
             ),
             [OfflineAction.Forget] = AddOption("--forget", "NODE", "Stop reporting a node that will not come back."),
             [OfflineAction.AddAdmin] = AddOption("--add-admin", "SHA256", "Add the admin token that has this hash."),
+            [OfflineAction.RestartPermit] = AddOption(
+                "--restart-permit",
+                "REQUEST",
+                "Let one node restart at a time: take (waits for the others) or release."
+            ),
         };
         _dryRunOption = AddFlag(
             "--dry-run",

@@ -13,6 +13,9 @@ namespace Diststore.Silo.Voters;
 /// <summary>Shows and replaces the voters, for an operator. Also works while no node is ready.</summary>
 public sealed class VoterOperator : IDisposable
 {
+    /// <summary>The result for a node that may restart without the permit.</summary>
+    public const string PermitNotNeeded = "not-needed";
+
     private const string Usage = "show, new, add HOST..., remove HOST... or replace HOST HOST";
 
     private const int MinProbes = 3;
@@ -23,6 +26,7 @@ public sealed class VoterOperator : IDisposable
     private readonly ServiceProvider _services;
     private readonly VoterConnections _connections;
     private readonly VoterOptions _options;
+    private readonly string _node;
 
     /// <summary>Prepares connections to the voters of a cluster.</summary>
     /// <param name="options">The settings of the voter on this machine. That voter need not run.</param>
@@ -39,6 +43,7 @@ public sealed class VoterOperator : IDisposable
         }
 
         _options = options;
+        _node = settings.Node.Name;
         _services = services.BuildServiceProvider();
         _connections = new VoterConnections(
             _services,
@@ -112,6 +117,36 @@ public sealed class VoterOperator : IDisposable
                 : "It works within two seconds.";
         });
 
+    /// <summary>Waits for the restart permit. Returns <c>taken</c> or <see cref="PermitNotNeeded"/>.</summary>
+    /// <param name="isEligible">True if this machine's node can become a master.</param>
+    /// <param name="report">Gets sentences for the operator.</param>
+    /// <param name="time">The clock for the waits.</param>
+    /// <exception cref="ConfigurationException">The voters cannot spare the node, or do not answer.</exception>
+    public Task<string> TakeRestartPermitAsync(bool isEligible, Action<string> report, TimeProvider time) =>
+        ExplainFailureAsync(async () =>
+        {
+            // Asks the node itself, so that a node that needs no permit needs no majority either. There is no reply if
+            // the address in the settings was edited since the node's start.
+            VoterInfo? own = await DescribeOneAsync($"{_options.Endpoint}");
+            bool mayBeVoter = own?.NewestVoters?.Voters.All.Any(voter => voter.Id == own.Id) ?? true;
+            if (!isEligible && !mayBeVoter)
+            {
+                return PermitNotNeeded;
+            }
+
+            await CreateRestartPermit(time).TakeAsync(own?.Id, report);
+            return "taken";
+        });
+
+    /// <summary>Releases the restart permit if this machine's node has it. Returns <c>released</c>.</summary>
+    /// <exception cref="ConfigurationException">The voters do not answer.</exception>
+    public Task<string> ReleaseRestartPermitAsync(TimeProvider time) =>
+        ExplainFailureAsync(async () =>
+        {
+            await CreateRestartPermit(time).ReleaseAsync();
+            return "released";
+        });
+
     /// <inheritdoc/>
     public void Dispose()
     {
@@ -136,6 +171,9 @@ public sealed class VoterOperator : IDisposable
 
     private MetadataClient CreateMetadataClient() =>
         new(_connections, () => _options.JoinAddresses, TimeProvider.System) { Timeouts = _options.Timeouts };
+
+    private RestartPermit CreateRestartPermit(TimeProvider time) =>
+        new(_node, CreateMetadataClient(), _connections, time);
 
     private async Task<string> ShowAsync()
     {
