@@ -13,9 +13,10 @@ internal sealed class ConfigCommand : ConfigurationCommand
     private readonly Argument<string[]> _request = new("request")
     {
         Description =
-            "show (default), set NAME VALUE, export, or apply FILE. export prints the settings and the hashes of the "
-            + "tokens. apply takes such a file, or - for standard input. If the file has tokens, apply revokes those "
-            + "that an earlier file had and this one lacks.",
+            "show (default), set NAME VALUE, export, or apply FILE. The value 'default' undoes a set. Sizes without "
+            + "a unit are bytes. export prints the settings and the hashes of the tokens. apply takes such a file, or "
+            + "- for standard input. If the file has tokens, apply revokes those that an earlier file has added and "
+            + "this one lacks. Tokens from 'token create' stay valid even if the file lacks them.",
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
     };

@@ -149,7 +149,10 @@ internal sealed class TokenCommand : ConfigurationCommand
         if (keepsAdminToken)
         {
             await folder.ReplaceAdminTokenAsync(secret);
-            note = $"This token is also in {folder.AdminTokenPath}. {note}";
+            note =
+                $"This token is also in {folder.AdminTokenPath}. {note}\n"
+                + "Former admin tokens stay valid. Before you revoke them, give this one to the other nodes:\n"
+                + "  diststore join-file | ssh NODE diststore join --update -";
         }
 
         await PrintTokenAsync(parsed, new NewTokenOutput("admin", "admin", secret), note);

@@ -33,7 +33,8 @@ internal static class Failures
                 ExitCode.Refused,
                 "the cluster requires a valid access token; check --token-file or DISTSTORE_TOKEN_FILE, "
                     + "or run this as root on a node, without --url and DISTSTORE_URL; "
-                    + "if that node's admin token was revoked, run: diststore token recover"
+                    + "if that node's admin token was revoked, give 'diststore join --update' a new join file, "
+                    + "or run 'diststore token recover'"
             ),
             // The server's reason is enough. The address and the number of attempts do not matter here.
             DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),

@@ -43,7 +43,8 @@ internal sealed class ConfigurationChanger(
         // Otherwise any client of an open cluster could lock out all others.
         ConfigurationException.ThrowIf(
             former.Tokens.Length == 0 && next.Tokens.Length > 0,
-            "This cluster is open, so only root on a node can create its first token: diststore token recover"
+            "This cluster is open, so only root on a node can create its first token: 'diststore token recover'. "
+                + "With --nodes, restart diststored with the setting Security:Tokens instead."
         );
 
         var before = ClusterSettings.Of(former);

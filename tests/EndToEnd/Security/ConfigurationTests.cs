@@ -123,13 +123,19 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
 
     [Fact]
     [Trait("Category", "nightly")]
-    public async Task A_node_without_tokens_serves_no_stranger()
+    public async Task A_node_without_tokens_serves_no_stranger_and_check_names_it()
     {
-        _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1, SettingsOf = static _ => [Founding] });
+        _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, SettingsOf = static _ => [Founding] });
         await _cluster[1].Http.PutUntilDoneAsync("secret", "1");
-        SiloProcess open = _cluster.Another("node-02", "127.1.2.2");
+        SiloProcess third = (await _cluster.WaitForRegistryOnThirdNodeAsync()).Registry;
+        third.Process.Terminate();
+        await third.Process.WaitForExitAsync(Eventually.Timeout);
+        SiloProcess open = _cluster.Another(third.Name, $"{third.Address}");
         open.Start();
+
         await AssertRefusesAsync(open.Http);
+        string warnings = await RunAsync(_cluster[1].Http, "check", exitCode: 1);
+        Assert.Contains($"{third.Name}: it votes, but its node has not joined", warnings);
     }
 
     [Fact]

@@ -94,6 +94,10 @@ public sealed class RulesTests
     }
 
     [Fact]
+    public void The_word_default_undoes_a_setting() =>
+        Assert.Empty(Founded.Apply(Parse("Data:MaxBytes=1")).Apply(Parse("Data:MaxBytes=default")).Settings);
+
+    [Fact]
     public void The_last_admin_token_stays() =>
         AssertRefused("No admin token would remain", () => Founded.Apply(Revoke("old")).Apply(Revoke("admin")));
 

@@ -93,11 +93,17 @@ internal sealed class StatusReporter(
         IEnumerable<VoterStatus> silentVoters = voters.Where(voter =>
             !voter.Answers && !alreadyListed.Contains(voter.Name)
         );
+
+        // A process can vote while its node waits, for example because it disagrees with the cluster's configuration.
+        IEnumerable<VoterStatus> votersWithoutNode = voters
+            .Where(voter => voter.Answers && !members.Contains(voter.Name) && !alreadyListed.Contains(voter.Name))
+            .ExceptBy(voterReports.Select(static report => report.Own), static voter => voter.Address);
         string[] warnings =
         [
             .. NodeComparison.WarningsOf(replies),
             .. downExceptMasters.Select(node => DownWarning(node, voters)),
             .. silentVoters.Select(static voter => $"{voter}: this voter does not answer"),
+            .. votersWithoutNode.Select(static voter => $"{voter}: it votes, but its node has not joined; see its log"),
         ];
         return new ClusterStatus(masters, nodes, Name, observer.LatestAvailability, warnings, voters, down);
     }

@@ -86,7 +86,7 @@ public sealed class ClusterSettings : IClusterSettings
             );
         }
 
-        var parsed = new ClusterSettings([new(known, value)]);
+        ClusterSettings parsed = value == "default" ? Default : new ClusterSettings([new(known, value)]);
         return new(known, parsed.Values[known]);
     }
 
