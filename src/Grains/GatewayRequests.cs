@@ -163,6 +163,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         // A sum is finite only if all its parts are.
         RequestCounts rates = stats.Rates;
         double sumOfRates = rates.Reads + rates.Hits + rates.Writes + rates.Errors + rates.Bytes;
+        sumOfRates += stats.ProcessorCores ?? 0;
         double[] numbers = [sumOfRates, stats.KeyRequests, stats.ReadSeconds ?? 0, stats.WriteSeconds ?? 0];
         return numbers.All(double.IsFinite) && stats.Keys.All(static key => double.IsFinite(key.Requests));
     }

@@ -31,25 +31,26 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     public string Summary =>
         $"{Level.ToString().ToUpperInvariant()}: {string.Join("; ", Findings)}.".ReplaceLineEndings(" ");
 
-    /// <summary>Evaluates the state of a cluster.</summary>
+    /// <summary>Combines the server's findings with those that depend on the expected size.</summary>
     public static Health Of(ClusterState state, ExpectedCluster expected)
     {
-        string[] errors = [.. FindErrors(state)];
-        List<string> warnings = [.. FindWarnings(state, expected.Masters), .. FindAbsentNodes(state, expected)];
+        Finding[] found =
+        [
+            .. (state.Findings ?? FindingsOfOlderServer(state)).Where(finding =>
+                finding.ExpectedMasters is null || finding.ExpectedMasters == expected.Masters
+            ),
+        ];
+        List<string> problems = [.. found.Select(static finding => finding.Text), .. FindAbsentNodes(state, expected)];
         int readyGateways = state.Gateways.Count(static gateway => gateway.IsReady);
         if (readyGateways < expected.Gateways)
         {
-            warnings.Add($"{readyGateways} of {expected.Gateways} gateways are ready");
+            problems.Add($"{readyGateways} of {expected.Gateways} gateways are ready");
         }
 
-        if (errors.Length > 0)
+        if (problems.Count > 0)
         {
-            return new Health(HealthLevel.Critical, [.. errors, .. warnings]);
-        }
-
-        if (warnings.Count > 0)
-        {
-            return new Health(HealthLevel.Warning, warnings);
+            bool isCritical = found.Any(static finding => finding.Critical);
+            return new Health(isCritical ? HealthLevel.Critical : HealthLevel.Warning, problems);
         }
 
         List<string> findings = [$"{ClusterText.DescribeMasters(state)}; {DescribeNodes(state.Nodes.Count)}"];
@@ -63,105 +64,16 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
 
     private static string DescribeNodes(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";
 
-    private static IEnumerable<string> FindErrors(ClusterState state)
+    // During an upgrade, a server that sends no findings can answer. Its cluster must not look healthy for that reason.
+    private static IEnumerable<Finding> FindingsOfOlderServer(ClusterState state)
     {
-        if (state.Masters is null && !IsNewCluster(state))
+        if (state.WritesRefusedBecause is { } refusal)
         {
-            yield return "there are no masters";
+            yield return new($"writes are refused: {refusal}", Critical: true);
         }
 
-        if (state.WritesRefusedBecause is { } because)
-        {
-            yield return $"writes are refused: {because}";
-        }
+        yield return new("versions differ, and the node that answered is too old for a full check");
     }
-
-    // True if no node has ever seen a view. Such a cluster is healthy without masters, because its first request elects
-    // them.
-    private static bool IsNewCluster(ClusterState state) => state.Nodes.All(static node => node.Epoch == 0);
-
-    private static IEnumerable<string> FindWarnings(ClusterState state, int expectedMasters)
-    {
-        bool lacksFailover = LacksExpectedFailover(state, expectedMasters);
-
-        // If writes are refused for the same reason, FindErrors has reported that reason already.
-        if (lacksFailover && !AreWritesRefusedBecauseOf(state, state.NoFailoverBecause!))
-        {
-            // During a failover or just after it, "no failover is possible" alone would read as if it had failed.
-            bool acceptsWrites = state is { Masters: not null, WritesRefusedBecause: null };
-            yield return acceptsWrites
-                ? $"writes go on, but no failover is possible: {state.NoFailoverBecause}"
-                : $"the cluster cannot survive another failure: {state.NoFailoverBecause}";
-        }
-
-        if (state.Masters is { } masters)
-        {
-            foreach (MissingNode missing in masters.Missing)
-            {
-                yield return $"{missing.Name} is {missing.StateText()}";
-            }
-
-            if (masters.Learner is { } learner)
-            {
-                yield return $"{learner} is still syncing";
-            }
-
-            // If lacksFailover is true, the finding about the failover covers this problem already.
-            if (!lacksFailover && masters.InSync.Count < expectedMasters)
-            {
-                yield return masters.InSync.Count == 1
-                    ? $"only {masters.InSync[0]} is in sync"
-                    : "no master is in sync";
-            }
-        }
-
-        foreach (NodeState unreachable in state.Nodes.Where(IsSilent))
-        {
-            yield return $"{unreachable.Name} does not answer";
-        }
-
-        foreach (string warning in state.Warnings)
-        {
-            yield return warning;
-        }
-
-        string[] releases =
-        [
-            .. state
-                .Nodes.Where(static node => node.Version is not null)
-                .Select(static node => (node.Name, Version: node.Version!))
-                .Concat(state.Gateways.Select(static gateway => (Name: $"gateway {gateway.Name}", gateway.Version)))
-                .GroupBy(static process => process.Version, static process => process.Name)
-                .Select(static release => $"{release.Key} on {string.Join(" and ", release)}"),
-        ];
-        if (releases.Length > 1)
-        {
-            yield return $"versions differ, {string.Join(", ", releases)}";
-        }
-
-        // Excludes the masters in Masters.Missing, which have a finding of their own.
-        bool IsSilent(NodeState node) => !node.IsReachable && !IsMissingMaster(state, node.Name);
-    }
-
-    private static bool LacksExpectedFailover(ClusterState state, int expectedMasters)
-    {
-        if (state.NoFailoverBecause is null)
-        {
-            return false;
-        }
-
-        // An unreachable registry is always reported. Even a cluster that expects only one master needs the registry,
-        // because the master could not restart without it.
-        if (!state.IsRegistryReachable)
-        {
-            return true;
-        }
-
-        return expectedMasters > 1 && state.Masters is not null;
-    }
-
-    private static bool AreWritesRefusedBecauseOf(ClusterState state, string reason) =>
-        state.WritesRefusedBecause?.Contains(reason) == true;
 
     private static bool IsMissingMaster(ClusterState state, string name) =>
         state.Masters?.Missing.Any(node => node.Name == name) == true;

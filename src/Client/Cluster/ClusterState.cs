@@ -45,7 +45,17 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
         get => field ?? [];
         init;
     }
+
+    /// <summary>The problems that <c>diststore check</c> shows. Null if the server is too old to send them.</summary>
+    [JsonInclude]
+    internal IReadOnlyList<Finding>? Findings { get; set; }
 }
+
+/// <summary>A problem of the cluster.</summary>
+/// <param name="Text">A sentence without a final period.</param>
+/// <param name="Critical">True if the cluster does not work.</param>
+/// <param name="ExpectedMasters">If set, it applies only to a cluster that should have that many masters.</param>
+internal sealed record Finding(string Text, bool Critical = false, int? ExpectedMasters = null);
 
 /// <summary>A gateway.</summary>
 /// <param name="Name">The name.</param>

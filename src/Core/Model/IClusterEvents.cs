@@ -53,8 +53,13 @@ public sealed record ClusterEvent(
 /// <summary>The latest events.</summary>
 /// <param name="Node">The node that answered the caller; empty if none did.</param>
 /// <param name="Events">The events, the newest first.</param>
+/// <param name="LastBackup">The time of the last backup among all events that are kept, or null.</param>
 [GenerateSerializer, Immutable, Alias("diststore.eventlist")]
-public sealed record EventList([property: Id(0)] string Node, [property: Id(1)] ClusterEvent[] Events);
+public sealed record EventList(
+    [property: Id(0)] string Node,
+    [property: Id(1)] ClusterEvent[] Events,
+    [property: Id(2)] DateTimeOffset? LastBackup = null
+);
 
 /// <summary>The administrative requests that are recorded as events.</summary>
 public enum OperatorAction

@@ -63,13 +63,15 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         );
     }
 
+    private DateTimeOffset? LastBackup => _eventLog.LatestTimeOf(EventRecorder.BackupKind);
+
     private IEnumerable<string> Others => _members.Current.Names.Where(name => name != _members.Current.Self);
 
     /// <inheritdoc/>
     public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
         await _sharedReadOfOthers.GetAsync().WaitAsync(cancellationToken);
-        return new EventList(_members.Current.Self, _eventLog.Latest(limit));
+        return new EventList(_members.Current.Self, _eventLog.Latest(limit), LastBackup);
     }
 
     /// <inheritdoc/>
@@ -94,7 +96,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private IEnumerable<Measurement<double>> MeasureLastBackup()
     {
-        if (_eventLog.LatestTimeOf(EventRecorder.BackupKind) is not { } last)
+        if (LastBackup is not { } last)
         {
             return [];
         }

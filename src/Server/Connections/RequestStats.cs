@@ -40,6 +40,8 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     private readonly RequestCounts[] _totals = new RequestCounts[Enum.GetValues<ClientPortKind>().Length];
     private RequestCounts _decayedCounts; // of all connections, in _requestWindow
     private double _keyRequests; // the estimated requests for all keys, in _keyWindow
+    private double _processorSeconds; // of this process, in _requestWindow
+    private TimeSpan _processorTime = Environment.CpuUsage.TotalTime; // at the last collection
     private long _collectedAt = time.GetTimestamp(); // of the last collection; read also without the lock
 
     /// <summary>Set if the process has a Redis port.</summary>
@@ -167,6 +169,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     public ProcessStats Read(bool withKeys)
     {
         int openConnections = connections.Count;
+        long memoryBytes = Environment.WorkingSet;
         lock (_lock)
         {
             CollectAll();
@@ -184,7 +187,9 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
                 openConnections,
                 _keyRequests / _keyWindow.Seconds,
                 withKeys ? TopKeys() : [],
-                ReadCommandStats?.Invoke()
+                ReadCommandStats?.Invoke(),
+                memoryBytes,
+                _processorSeconds / _requestWindow.Seconds
             );
         }
     }
@@ -272,6 +277,11 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
         {
             Collect(connection.Stats, _requestWindow.NewCountsFactor);
         }
+
+        TimeSpan processorTime = Environment.CpuUsage.TotalTime;
+        _processorSeconds *= _requestWindow.OldCountsFactor;
+        _processorSeconds += (processorTime - _processorTime).TotalSeconds * _requestWindow.NewCountsFactor;
+        _processorTime = processorTime;
 
         _readSampler.Adapt(_decayedCounts.Reads / _requestWindow.Seconds);
         _writeSampler.Adapt(_decayedCounts.Writes / _requestWindow.Seconds);

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using Diststore.Cli.Operating;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Tests.Common.Http;
@@ -245,6 +246,28 @@ public sealed class OperatorCommandTests : IAsyncLifetime
                 await new Surroundings { Interrupt = new CancellationToken(canceled: true) }.RunAsync(_server, "check")
             ).Code
         );
+    }
+
+    [Fact]
+    public async Task Check_prints_the_findings_that_the_dashboard_reads()
+    {
+        ClusterStatus status = Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1), Silent("d"));
+        _server.Store.Status = () => status with { Warnings = ["a: its disk is slow"] };
+        using JsonDocument cluster = JsonDocument.Parse((await _server.SendAsync("GET", "/v1/cluster")).Body);
+        JsonElement findings = cluster.RootElement.GetProperty("findings");
+        string texts = string.Join("; ", findings.EnumerateArray().Select(static one => one.GetProperty("text")));
+
+        Assert.Equal(4, findings.GetArrayLength());
+        Assert.Equal((1, $"WARNING: {texts}.\n"), Said(await CliRun.OfAsync(_server, "check")));
+    }
+
+    [Fact]
+    public void Check_is_never_ok_if_the_server_sends_no_findings()
+    {
+        var state = new ClusterState(Masters: null, Nodes: []);
+        var expected = new ExpectedCluster(Masters: 1, Nodes: 0, NodeNames: []);
+        Assert.Equal(HealthLevel.Warning, Health.Of(state, expected).Level);
+        Assert.Equal(HealthLevel.Critical, Health.Of(state with { WritesRefusedBecause = "full" }, expected).Level);
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Deque.AxeCore.Commons;
 using Deque.AxeCore.Playwright;
@@ -171,6 +172,97 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
     }
 
     [SkippableFact, Trait("Category", "nightly")]
+    public async Task The_first_screen_has_the_state_the_rates_the_nodes_and_the_last_backup()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
+        using GatewayProcess gateway = await machine.Cluster.StartGatewayAsync();
+        IPage page = await machine.OpenAsync("");
+        await page.SetViewportSizeAsync(1440, 900);
+        await page.GetByText("No backup").WaitForAsync();
+        using var empty = new ByteArrayContent([]);
+        Assert.Equal(200, (await machine.Api.SendAsync(HttpMethod.Post, "/v1/cluster/backup", empty)).Status);
+
+        var memoryAndProcessor = new Regex(@"\d [MG]B\s*[\d.]*[1-9][\d.]* %");
+        ILocator[] parts =
+        [
+            page.Locator(".nodes tr").Filter(new() { HasTextRegex = memoryAndProcessor }).Nth(3),
+            page.GetByText("since the last backup"),
+            page.GetByRole(AriaRole.Region, new() { Name = "Rates and latencies" }),
+            page.Locator("h1"),
+        ];
+        foreach (ILocator part in parts)
+        {
+            Assert.InRange(await part.EvaluateAsync<double>("part => part.getBoundingClientRect().bottom"), 1, 900);
+        }
+
+        await page.SetViewportSizeAsync(390, 844);
+        await Eventually.TrueAsync(() => page.EvaluateAsync<bool>("document.documentElement.scrollWidth <= 390"));
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Any_finding_of_the_server_is_shown_and_ends_the_green_state()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        IPage page = await machine.OpenAsync("");
+        await page.GetByRole(AriaRole.Heading, new() { Name = "Every write is on two nodes" }).WaitForAsync();
+        JsonNode cluster = JsonNode.Parse(
+            await page.EvaluateAsync<string>("fetch('/v1/cluster').then(r => r.text())")
+        )!;
+        cluster["findings"] = JsonNode.Parse("""[{"text":"versions differ"},{"text":"other","expectedMasters":1}]""");
+        await page.RouteAsync("**/v1/cluster", route => route.FulfillAsync(new() { Body = cluster.ToJsonString() }));
+
+        ILocator findings = page.GetByRole(AriaRole.Region, new() { Name = "Findings" });
+        await findings.GetByText("versions differ").WaitForAsync();
+        Assert.Equal(1, await findings.GetByRole(AriaRole.Listitem).CountAsync());
+        Assert.Equal("state warning", await page.Locator("h1 i").GetAttributeAsync("class"));
+        AxeResult accessibility = await findings.RunAxe();
+        Assert.Empty(accessibility.Violations);
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Operate_shows_settings_and_tokens_and_does_not_poll_them()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        IPage page = await machine.OpenAsync("operate");
+        await page.GetByRole(AriaRole.Cell, new() { Name = "Data:MaxBytes" }).WaitForAsync();
+        const string Body = """{"settings":[],"tokens":[{"name":"shop","role":"write","id":"1f","prefix":"s/"}]}""";
+        int reads = 0;
+        await page.RouteAsync("**/v1/cluster/configuration", route =>
+        {
+            Interlocked.Increment(ref reads);
+            return route.FulfillAsync(new() { Body = Body });
+        });
+
+        await page.GetByRole(AriaRole.Button, new() { Name = "Read again" }).ClickAsync();
+        await page.GetByRole(AriaRole.Row, new() { Name = "shop write s/ 1f" }).WaitForAsync();
+        for (int i = 0; i < 4; i++)
+        {
+            await page.WaitForResponseAsync("**/v1/activity");
+        }
+
+        Assert.Equal(1, reads);
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task A_leaderboard_is_not_called_a_queue()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        using Wire wire = await Wire.ConnectAsync(machine.RedisPort, machine.Cluster.Running.Last().Address);
+        await wire.AskAsync($"ZADD scores {string.Join(' ', Enumerable.Range(0, 2000).Select(i => $"{i} user-{i}"))}");
+
+        IPage page = await machine.OpenAsync("");
+
+        await page.GetByRole(AriaRole.Region, new() { Name = "Queues and sorted sets" })
+            .GetByRole(AriaRole.Row, new() { Name = "scores sorted set" })
+            .WaitForAsync();
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Of_two_tabs_that_edit_a_key_the_second_is_told()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -217,7 +309,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
             foreach (string view in Views)
             {
                 await page.EvaluateAsync($"location.hash = '#/{view}'");
-                await page.Locator("h1").WaitForAsync();
+                await page.Locator(view == "operate" ? ".configuration" : "h1").WaitForAsync();
                 AxeResult result = await page.RunAxe();
                 string problems = string.Join(
                     '\n',
@@ -325,6 +417,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await lost.CloseAsync();
         IPage page = await machine.OpenAsync("", machine.Cluster[before.Secondary!]);
         await page.GetByText(new Regex($"took over from {primary.Name}")).First.WaitForAsync();
+        await page.GetByText("Failover at").WaitForAsync();
+        await page.GetByRole(AriaRole.Region, new() { Name = "Findings" }).GetByText(primary.Name).First.WaitForAsync();
 
         // Writes go on.
         await page.EvaluateAsync("location.hash = '#/keys?new'");

@@ -41,6 +41,8 @@ public readonly record struct KeyStats([property: Id(0)] string Key, [property: 
 /// </param>
 /// <param name="Keys">The keys with the most requests, if requested; at most <see cref="MaxKeys"/>.</param>
 /// <param name="Commands">Null until a client of commands has connected.</param>
+/// <param name="MemoryBytes">The resident memory of the process; null if it is unknown.</param>
+/// <param name="ProcessorCores">Its seconds of processor time per second; null if they are unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.processactivity")]
 public sealed record ProcessStats(
     [property: Id(0)] string Name,
@@ -50,7 +52,9 @@ public sealed record ProcessStats(
     [property: Id(4)] int Connections,
     [property: Id(5)] double KeyRequests,
     [property: Id(6)] KeyStats[] Keys,
-    [property: Id(7)] CommandStats? Commands = null
+    [property: Id(7)] CommandStats? Commands = null,
+    [property: Id(8)] long? MemoryBytes = null,
+    [property: Id(9)] double? ProcessorCores = null
 )
 {
     /// <summary>The maximum number of keys.</summary>

@@ -4,10 +4,12 @@ import { useEffect, useRef, useState } from './vendor.js';
 import { getJson } from './api.js';
 
 const feeds = new Map();
-const maxSamples = 300; // five minutes
+const maxPauseSeconds = 10; // a longer time without samples is a gap in the charts
 const throttleMs = 1_000;
 
-/** The last five minutes of the cluster, one sample for each answer of `/v1/activity`. */
+export const historySeconds = 300;
+
+/** The last `historySeconds` of the cluster, one sample for each answer of `/v1/activity`. */
 export const samples = [];
 
 /**
@@ -82,8 +84,12 @@ function addSample({ processes }) {
   const worst = name => Math.max(0, ...processes.map(process => process[name] ?? 0)) || null;
   const reads = sum('readsPerSecond');
   const redis = processes.map(process => process.redis).filter(Boolean);
+  const time = Date.now() / 1000;
+  if (time - samples.at(-1)?.time > maxPauseSeconds) {
+    samples.push({ time: time - 1, reads: null, readP99Ms: null, writes: null, writeP99Ms: null });
+  }
   samples.push({
-    time: Date.now() / 1000,
+    time,
     reads,
     hitShare: reads > 0 ? sum('hitsPerSecond') / reads : null,
     readP99Ms: worst('readP99Ms'),
@@ -91,7 +97,7 @@ function addSample({ processes }) {
     writeP99Ms: worst('writeP99Ms'),
     blocked: redis.length > 0 ? redis.reduce((total, { blockedClients }) => total + blockedClients, 0) : null,
   });
-  samples.splice(0, samples.length - maxSamples);
+  while (time - samples[0].time > historySeconds) samples.shift();
 }
 
 /**

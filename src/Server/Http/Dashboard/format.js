@@ -2,9 +2,13 @@
 
 const wholeNumber = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const threeDigits = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
+const shortNumber = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 const none = '–';
 
 export const count = value => (value == null ? none : wholeNumber.format(value));
+
+/** Formats a number for the scale of a chart: "250", "12.5K". */
+export const compact = value => shortNumber.format(value);
 
 /** Formats a rate. A rate below ten gets decimals, so that a quiet cluster does not show zero. */
 export function rate(value) {

@@ -18,7 +18,7 @@ export function ClusterMap({ cluster, stats }) {
     ...[...processes.keys()].filter(name => processes.get(name).kind === 'gateway'),
   ];
   const isNarrow = width < 560; // then the masters are drawn one above the other
-  const height = heightOf(ring.length, isNarrow);
+  const height = heightOf(middle.length, ring.length, isNarrow);
   const positions = new Map([
     ...placeMasters(middle, width, height, isNarrow),
     ...placeRing(ring, width, height, isNarrow),
@@ -58,9 +58,10 @@ export function ClusterMap({ cluster, stats }) {
     </div>`;
 }
 
-function heightOf(nodesOnRing, isNarrow) {
+function heightOf(masterCount, nodesOnRing, isNarrow) {
+  if (masterCount + nodesOnRing <= 1) return 120;
   if (isNarrow) return 440;
-  return nodesOnRing <= 2 ? 170 : 330; // two nodes fit to the left and right of the masters
+  return nodesOnRing <= 2 ? 130 : 330; // two nodes fit to the left and right of the masters
 }
 
 function lineBetweenMasters(from, to, isNarrow) {

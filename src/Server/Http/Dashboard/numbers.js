@@ -1,57 +1,88 @@
-// The cluster's main statistics, each with a chart of the last five minutes.
+// The cluster's rates and latencies, each with a chart of up to five minutes.
 
 import { html, Plot, useEffect, useRef, useState } from './vendor.js';
-import { samples } from './feeds.js';
-import { count, exactTime, milliseconds, percent, rate } from './format.js';
+import { historySeconds, samples } from './feeds.js';
+import { compact, duration, exactTime, milliseconds, names, rate, secondsSince } from './format.js';
 
-// A measure with `applies` is shown only if that is true for some sample.
-const isKnown = value => value !== null;
-const isSome = share => share >= 0.01;
+const minRangeSeconds = 60; // the time range of a page that was just opened
 const measures = [
-  { of: 'writes', text: 'writes a second', format: rate },
-  { of: 'writeP99Ms', text: '99th percentile of writes, slowest node', format: milliseconds, applies: isKnown },
-  { of: 'blocked', text: 'blocked Redis clients', format: count, applies: isKnown },
-  { of: 'reads', text: 'reads a second', format: rate },
-  { of: 'readP99Ms', text: '99th percentile of reads, slowest node', format: milliseconds, applies: isKnown },
-  { of: 'hitShare', text: 'answered by the node that was asked', format: percent, highest: 1, applies: isSome },
+  { of: 'reads', text: 'reads a second', format: rate, formatTick: compact },
+  { of: 'readP99Ms', text: 'read latency', format: milliseconds, formatTick: milliseconds },
+  { of: 'writes', text: 'writes a second', format: rate, formatTick: compact },
+  { of: 'writeP99Ms', text: 'write latency', format: milliseconds, formatTick: milliseconds },
 ];
 
 /** Charts. If the pointer is over one of them, all show their values at that time. */
-export function Numbers() {
+export function Numbers({ events = [] }) {
   const [pointed, setPointed] = useState(null);
   const shown = samples[pointed] ?? samples.at(-1);
-  const applying = measures.filter(({ of, applies }) => !applies || samples.some(sample => applies(sample[of])));
+  const now = Date.now() / 1000;
+  const sampledSeconds = now - (samples[0]?.time ?? now);
+  const seconds = Math.min(historySeconds, Math.max(minRangeSeconds, sampledSeconds));
+  const failovers = events.filter(event => event.kind === 'took-over' && secondsSince(event.time) < seconds).reverse();
+  const marks = failovers.map(event => now - secondsSince(event.time)); // by the browser's clock, like the samples
+  const when = samples[pointed] ? `At ${exactTime(shown.time * 1000)}` : `The last ${duration(seconds)}`;
   return html`
-    <section class="card numbers" aria-label="Numbers">
-      ${applying.map(
-        ({ of, text, format, highest }) => html`
+    <section class="card numbers" aria-label="Rates and latencies">
+      ${measures.map(
+        ({ of, text, format, formatTick }) => html`
         <div class="number" key=${of}>
-          <div><strong>${format(shown?.[of])}</strong><small>${text}</small></div>
-          <${Line} of=${of} highest=${highest} onPoint=${setPointed} />
+          <p><strong>${format(shown?.[of])}</strong> <small>${text}</small></p>
+          <${Line} of=${of} formatTick=${formatTick} range=${[now - seconds, now]} marks=${marks}
+            onPoint=${setPointed} />
         </div>`,
       )}
-      ${samples[pointed] && html`<p class="when">at ${exactTime(samples[pointed].time * 1000)}</p>`}
+      <p class="hint">
+        <span>${when}. Latency is the 99th percentile at the slowest node or gateway.</span>
+        ${
+          failovers.length > 0 &&
+          html`<span class="mark">Failover at ${names(failovers.map(event => exactTime(event.time)))}</span>`
+        }
+      </p>
     </section>`;
 }
 
-function Line({ of, highest, onPoint }) {
+const color = name => getComputedStyle(document.documentElement).getPropertyValue(name);
+const axis = {
+  stroke: () => color('--soft'),
+  font: '11px Inter, system-ui, sans-serif',
+  grid: { stroke: () => color('--line'), width: 1 },
+  ticks: { show: false },
+};
+const timeAxis = {
+  ...axis,
+  size: 24,
+  gap: 9,
+  space: 64,
+  incrs: [20, 30, 60, 120, 300], // seconds between two labels
+  grid: { show: false },
+  values: (_, times) => times.map(time => exactTime(time * 1000)),
+};
+
+function Line({ of, formatTick, range, marks, onPoint }) {
   const box = useRef();
   const plot = useRef();
+  const latest = useRef();
+  latest.current = { range, marks };
   useEffect(() => {
-    const color = name => getComputedStyle(document.documentElement).getPropertyValue(name);
-    const range = (_, low, high) => [0, highest ?? Math.max(high ?? 0, 1e-3) * 1.1];
     const line = { stroke: () => color('--accent'), fill: () => color('--shade'), width: 1.5, points: { show: false } };
     plot.current = new Plot(
       {
         width: box.current.clientWidth,
         height: box.current.clientHeight,
-        padding: [3, 0, 1, 0],
+        padding: [8, 28, 0, 0], // room for half of a label
         legend: { show: false },
-        axes: [{ show: false }, { show: false }],
+        axes: [timeAxis, { ...axis, size: 54, space: 18, values: (_, ticks) => ticks.map(formatTick) }],
         cursor: { y: false, points: { size: 6 }, drag: { x: false }, sync: { key: 'numbers' } },
-        scales: { x: { time: true }, y: { range } },
+        scales: {
+          x: { time: false, range: () => latest.current.range },
+          y: { range: (_, low, high) => [0, (high || 1) * 1.1] },
+        },
         series: [{}, line], // the first series is the time
-        hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
+        hooks: {
+          setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)],
+          draw: [chart => drawMarks(chart, latest.current.marks)],
+        },
       },
       [[], []],
       box.current,
@@ -68,4 +99,14 @@ function Line({ of, highest, onPoint }) {
   }, []);
   useEffect(() => plot.current.setData([samples.map(sample => sample.time), samples.map(sample => sample[of])]));
   return html`<div class="line" ref=${box} aria-hidden="true"></div>`;
+}
+
+function drawMarks(chart, times) {
+  const { ctx, bbox } = chart;
+  ctx.save();
+  ctx.fillStyle = color('--warning');
+  for (const time of times) {
+    ctx.fillRect(Math.round(chart.valToPos(time, 'x', true)), bbox.top, 2 * devicePixelRatio, bbox.height);
+  }
+  ctx.restore();
 }

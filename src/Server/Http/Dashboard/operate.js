@@ -2,6 +2,7 @@
 
 import { html, useState } from './vendor.js';
 import { ApiError, getJson, send } from './api.js';
+import { Configuration } from './configuration.js';
 import { ask, Failure } from './dialogs.js';
 import { refreshFeeds } from './feeds.js';
 import { duration } from './format.js';
@@ -9,12 +10,12 @@ import { duration } from './format.js';
 const maintenanceMinutes = [5, 10, 30, 60];
 const taskTimeoutMs = 30_000; // a step-down answers after the other master has taken the role
 
-/** Backup, maintenance and step-down. */
+/** Backup, maintenance, step-down, and the configuration. */
 export function OperatePage({ cluster, isAdmin }) {
   const { masters } = cluster;
   const lead = isAdmin
     ? 'Each step says first what it does to the cluster.'
-    : 'These need an access token with the role admin.';
+    : 'These steps need an access token with the role admin. With one, this page also shows the settings and tokens.';
   return html`
     <h1>Operate</h1>
     <p class="lead">${lead}</p>
@@ -27,7 +28,8 @@ export function OperatePage({ cluster, isAdmin }) {
         <${Maintenance} masters=${masters} isAdmin=${isAdmin} />
         <${StepDown} masters=${masters} isAdmin=${isAdmin} />
       </div>`
-    }`;
+    }
+    ${isAdmin && html`<${Configuration} />`}`;
 }
 
 function Task({ title, text, state, children }) {

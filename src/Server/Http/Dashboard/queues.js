@@ -19,20 +19,25 @@ export function Queues() {
   remember(longest);
   const queues = merge(longest?.queues ?? [], hot?.keys ?? []);
   if (queues.length === 0) return null;
+  const hasSortedSets = queues.some(queue => queue.type === 'zset');
+  const title = hasSortedSets ? 'Queues and sorted sets' : 'Queues';
   return html`
-    <section class="card" aria-label="Queues">
-      <h2>Queues</h2>
-      <p class="hint">The longest lists, sorted sets and streams, and the busy ones.</p>
+    <section class="card" aria-label=${title}>
+      <h2>${title}</h2>
+      <p class="hint">
+        The longest lists, sorted sets and streams, and the busy ones.
+        ${hasSortedSets && ' A sorted set can hold delayed jobs, or be no queue at all, such as a leaderboard.'}
+      </p>
       ${error && html`<p class="failure">These lengths are old: ${error.message}.</p>`}
       <table class="queues">
         <thead><tr>
-          <th>Key</th><th class="type">Type</th><th>Length</th><th>Growth/s</th><th class="type">Requests/s</th>
+          <th>Key</th><th>Type</th><th>Length</th><th>Growth/s</th><th class="type">Requests/s</th>
         </tr></thead>
         <tbody>${(showsAll ? queues : queues.slice(0, shownAtFirst)).map(row)}</tbody>
       </table>
       ${
         queues.length > shownAtFirst &&
-        html`<button class="quiet" onClick=${() => setShowsAll(!showsAll)}>
+        html`<button class="quiet more" onClick=${() => setShowsAll(!showsAll)}>
           ${showsAll ? 'Show fewer' : `Show all ${queues.length}`}
         </button>`
       }
@@ -45,7 +50,7 @@ const row = ({ key, type, length, groups = [], requestsPerSecond }) => html`
       <${KeyLink} name=${key} />
       ${groups.map(group => html`<small class="group">${describeGroup(group)}</small>`)}
     </td>
-    <td class="type">${type}</td>
+    <td>${type === 'zset' ? 'sorted set' : type}</td>
     <td>${count(length)}</td>
     <td>${growthOf(key)}</td>
     <td class="type">${rate(requestsPerSecond)}</td>

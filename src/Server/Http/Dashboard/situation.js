@@ -8,6 +8,9 @@ const slowFsyncMs = 100;
 /** True if the disk of a node is so slow that it delays writes. */
 export const isSlow = process => process?.disk?.fsyncP99Ms > slowFsyncMs;
 
+/** Returns the findings that `diststore check` prints without options, when it expects two masters. */
+export const findingsOf = cluster => cluster.findings.filter(finding => finding.expectedMasters !== 1);
+
 /**
  * @param cluster the answer of `/v1/cluster`
  * @param stats the answer of `/v1/activity`, or null
@@ -15,21 +18,29 @@ export const isSlow = process => process?.disk?.fsyncP99Ms > slowFsyncMs;
  * @returns {{level: 'good' | 'warning' | 'bad' | 'info', title: string, why: string}}
  */
 export function situationOf(cluster, stats, events = []) {
+  const situation = describe(cluster, stats, events);
+  const [worst] = findingsOf(cluster);
+  if (!worst) return situation;
+  return { ...situation, level: worst.critical ? 'bad' : 'warning' };
+}
+
+function describe(cluster, stats, events) {
   const { masters } = cluster;
   if (cluster.writesRefused && masters) {
     return { level: 'bad', title: 'Writes are refused', why: sentence(cluster.writesRefusedBecause) };
   }
 
   if (!masters) {
-    return cluster.writesRefused
-      ? { level: 'bad', title: 'There are no masters', why: sentence(cluster.writesRefusedBecause) }
+    const [worst] = findingsOf(cluster);
+    return worst?.critical
+      ? { level: 'bad', title: 'There are no masters', why: sentence(cluster.writesRefusedBecause ?? worst.text) }
       : { level: 'info', title: 'Ready for the first key', why: 'The first write elects the masters.' };
   }
 
   const { primary, secondary, learner } = masters;
   const maintained = masters.missing.find(missing => missing.maintenance);
   const takeover = events.find(event => event.kind === 'took-over' && secondsSince(event.time) < recentSeconds);
-  const takeoverText = takeover ? `${takeover.text} ${since(takeover.time)} ago. ` : '';
+  const takeoverText = takeover ? `${takeover.text}, ${since(takeover.time)} ago. ` : '';
   const down = cluster.down.map(node => node.name);
   const twoNodesTitle =
     down.length > 0 ? `${namesAre(down)} down, and every write is still on two nodes` : 'Every write is on two nodes';
@@ -38,7 +49,7 @@ export function situationOf(cluster, stats, events = []) {
     const slowDisks = describeSlowDisks(stats, [primary, secondary]);
     const cacheNodes = describeCacheNodes(cluster.nodes.length - 2);
     return {
-      level: slowDisks !== '' || down.length > 0 || cluster.warnings.length > 0 ? 'warning' : 'good',
+      level: slowDisks !== '' || down.length > 0 ? 'warning' : 'good',
       title: twoNodesTitle,
       why: takeoverText + roles + slowDisks + cacheNodes,
     };
@@ -73,7 +84,7 @@ export function situationOf(cluster, stats, events = []) {
 
   if (cluster.nodes.length === 1 && masters.missing.length === 0) {
     return {
-      level: 'info',
+      level: 'warning',
       title: 'Writes are on one node',
       why: 'Start a second node, and it becomes the other master.',
     };

@@ -64,6 +64,8 @@ internal sealed class StatsRoutes(IClusterStats cluster)
             ToMilliseconds(member.Stats.ReadSeconds),
             ToMilliseconds(member.Stats.WriteSeconds),
             member.Stats.Connections,
+            member.Stats.MemoryBytes,
+            member.Stats.ProcessorCores is { } cores ? Math.Round(cores, 3) : null,
             member.Sync is { } sync ? Rounded(sync) : null,
             member.Disk is { } disk
                 ? new DiskBody(ToMilliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes)

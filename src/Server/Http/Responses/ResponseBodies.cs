@@ -66,7 +66,13 @@ internal sealed record ClusterResponse(
     string? NoFailoverBecause,
     VoterStatus[] Voters,
     string[] Warnings
-);
+)
+{
+    public FindingBody[] Findings => ClusterFindings.Of(this);
+}
+
+// If ExpectedMasters is set, the finding applies only to a cluster that should have that number of masters.
+internal sealed record FindingBody(string Text, bool Critical = false, int? ExpectedMasters = null);
 
 internal sealed record GatewayBody(string Name, string Url, string Version, string[] Nodes, bool Ready);
 
@@ -112,6 +118,8 @@ internal sealed record ProcessBody(
     double? ReadP99Ms,
     double? WriteP99Ms,
     int Connections,
+    long? MemoryBytes,
+    double? ProcessorCores,
     SyncEstimate? Sync,
     DiskBody? Disk,
     CommandStats? Redis

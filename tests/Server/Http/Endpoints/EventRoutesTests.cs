@@ -36,7 +36,7 @@ public sealed class EventRoutesTests : IAsyncLifetime
             """
             {"node":"n1","events":[{"id":"b-1","time":"2026-12-21T10:32:04.120Z","node":"b","kind":"took-over","level":"warning","text":"b took over from a",
             "detail":"a stopped answering"},{"id":"a-1","time":"2026-12-21T10:32:04.120Z","node":"a","kind":"joined","level":"good",
-            "text":"a joined the cluster","detail":null}]}
+            "text":"a joined the cluster","detail":null}],"lastBackup":null}
             """.ReplaceLineEndings(""),
             all.Body
         );

@@ -60,6 +60,8 @@ public sealed class StatsTests : IAsyncLifetime
             Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond")
         );
         // Headers of ten responses.
+        Assert.True(process.GetProperty("memoryBytes").GetInt64() > 10_000_000, process.ToString());
+        Assert.Equal(JsonValueKind.Number, process.GetProperty("processorCores").ValueKind);
         Assert.True(process.GetProperty("bytesPerSecond").GetDouble() > 1000, process.ToString());
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("readP99Ms").ValueKind);
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("writeP99Ms").ValueKind);
@@ -150,6 +152,7 @@ public sealed class StatsTests : IAsyncLifetime
             Numbers(processes[0].GetProperty("disk"), "fsyncP99Ms", "freeBytes", "sizeBytes")
         );
         Assert.Equal(JsonValueKind.Null, processes[1].GetProperty("disk").ValueKind);
+        Assert.Equal(JsonValueKind.Null, processes[1].GetProperty("memoryBytes").ValueKind);
         Assert.False(processes[1].GetProperty("reachable").GetBoolean());
 
         _server.Stats.Cluster = new ClusterStats("", []);

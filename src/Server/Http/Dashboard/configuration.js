@@ -1,0 +1,67 @@
+// The cluster-wide settings and the access tokens. Only the command line changes them.
+
+import { html, useEffect, useState } from './vendor.js';
+import { getJson } from './api.js';
+import { exactTime } from './format.js';
+
+/** Reads the configuration only when it is opened and on request, because each read goes to the audit log. */
+export function Configuration() {
+  const [{ value, time, error }, setState] = useState({});
+  const read = () =>
+    getJson('/v1/cluster/configuration').then(
+      value => setState({ value, time: Date.now() }),
+      error => setState({ error }),
+    );
+  useEffect(() => {
+    read();
+  }, []);
+  return html`
+    ${error && html`<p class="failure" role="alert">The settings and tokens are unknown: ${error.message}.</p>`}
+    ${
+      value &&
+      html`
+      <div class="cards configuration">
+        <${Settings} settings=${value.settings} />
+        <${Tokens} tokens=${value.tokens} />
+      </div>`
+    }
+    <p class="tools soft"><button onClick=${read}>Read again</button>${time && `As of ${exactTime(time)}`}</p>`;
+}
+
+const Settings = ({ settings }) => html`
+  <section class="card" aria-label="Settings">
+    <h2>Settings</h2>
+    <p class="hint">They hold for all nodes and gateways. To change one, run <code>diststore config set</code>.</p>
+    <table>
+      <thead><tr><th>Name</th><th>Value</th></tr></thead>
+      <tbody>
+        ${settings.map(
+          ({ name, value, isDefault }) => html`
+          <tr key=${name}>
+            <td><code>${name}</code></td>
+            <td>${value || '–'} ${isDefault && html`<small class="soft">default</small>`}</td>
+          </tr>`,
+        )}
+      </tbody>
+    </table>
+  </section>`;
+
+const Tokens = ({ tokens }) => html`
+  <section class="card" aria-label="Access tokens">
+    <h2>Access tokens</h2>
+    <p class="hint">To create or revoke one, run <code>diststore token</code>.</p>
+    ${
+      tokens.length === 0
+        ? html`<p class="soft">The cluster has no access tokens.</p>`
+        : html`
+      <table>
+        <thead><tr><th>Name</th><th>Role</th><th>Key prefix</th><th>Id</th></tr></thead>
+        <tbody>
+          ${tokens.map(
+            ({ name, role, prefix, id }) => html`
+            <tr key=${id}><td>${name}</td><td>${role}</td><td>${prefix ?? '–'}</td><td><code>${id}</code></td></tr>`,
+          )}
+        </tbody>
+      </table>`
+    }
+  </section>`;
