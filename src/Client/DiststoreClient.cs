@@ -13,9 +13,10 @@ namespace Diststore.Client;
 /// <summary>A client for a Diststore cluster. Thread-safe: use one instance per process.</summary>
 /// <remarks>
 /// An expected outcome, such as a failed condition, is returned as a result. Failures throw a
-/// <see cref="DiststoreException"/>. A canceled write may still be applied.
+/// <see cref="DiststoreException"/>. A canceled write may still be applied. All public members are virtual, so that
+/// tests can mock the client.
 /// </remarks>
-public sealed class DiststoreClient : IDisposable
+public class DiststoreClient : IDisposable
 {
     // A session (see StartSession) is a second instance of this class. It shares _options, _runner and _leases with the
     // instance that started the session.
@@ -60,6 +61,11 @@ public sealed class DiststoreClient : IDisposable
     public DiststoreClient(params string[] addresses)
         : this(new DiststoreClientOptions().AddAddresses(addresses)) { }
 
+#pragma warning disable CS8618 // A mock overrides the members that use the fields.
+    /// <summary>Creates an instance for a mock, which must override each member that the test calls.</summary>
+    protected DiststoreClient() { }
+#pragma warning restore CS8618
+
     private DiststoreClient(DiststoreClient client, Session session)
     {
         _options = client._options;
@@ -73,7 +79,7 @@ public sealed class DiststoreClient : IDisposable
     }
 
     /// <summary>Operations on the cluster, for operators.</summary>
-    public ClusterOperations Cluster => new(_runner);
+    public virtual ClusterOperations Cluster => new(_runner);
 
     internal Listings Listings => _listings;
 
@@ -81,14 +87,14 @@ public sealed class DiststoreClient : IDisposable
     /// The log sequence of the last write in this session, or 0 if this client is not a session. Pass the sequence to
     /// <see cref="StartSession"/> to continue the session in another process.
     /// </summary>
-    public long SessionSequence => _session?.Sequence ?? 0;
+    public virtual long SessionSequence => _session?.Sequence ?? 0;
 
     /// <summary>Creates a session: a client whose reads show its own writes, whichever node responds.</summary>
     /// <param name="sequence">
     /// The log sequence of a write that was made elsewhere. The session's reads show that write too.
     /// </param>
     /// <returns>The session. It shares the connections of this client, and need not be disposed.</returns>
-    public DiststoreClient StartSession(long sequence = 0)
+    public virtual DiststoreClient StartSession(long sequence = 0)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(sequence);
         return new DiststoreClient(this, new Session(sequence));
@@ -96,11 +102,11 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Operations on a single node, including its local-only entries.</summary>
     /// <param name="name">The node's name, or null for the node at the client's only address.</param>
-    public NodeOperations Node(string? name = null) => new(_runner, _reads, name);
+    public virtual NodeOperations Node(string? name = null) => new(_runner, _reads, name);
 
     /// <summary>Reads a key. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<DiststoreEntry?> GetAsync(
+    public virtual Task<DiststoreEntry?> GetAsync(
         string key,
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
@@ -115,7 +121,7 @@ public sealed class DiststoreClient : IDisposable
     /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="JsonException">The value is not valid JSON for this type, or is null.</exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public async Task<DiststoreEntry<T>?> GetJsonAsync<T>(
+    public virtual async Task<DiststoreEntry<T>?> GetJsonAsync<T>(
         string key,
         JsonTypeInfo<T> type,
         ReadOptions? options = null,
@@ -134,12 +140,39 @@ public sealed class DiststoreClient : IDisposable
         return new DiststoreEntry<T>(entry.Info, value);
     }
 
+    /// <summary>Reads a key as JSON, with <see cref="JsonSerializerOptions.Web"/>.</summary>
+    /// <returns>The entry, or null if the key does not exist.</returns>
+    /// <exception cref="JsonException">The value is not valid JSON for this type, or is null.</exception>
+    /// <exception cref="DiststoreException">The read failed.</exception>
+    [RequiresUnreferencedCode(ReflectionJson.Warning)]
+    [RequiresDynamicCode(ReflectionJson.Warning)]
+    public virtual Task<DiststoreEntry<T>?> GetJsonAsync<T>(
+        string key,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+        where T : notnull => GetJsonAsync(key, ReflectionJson.TypeOf<T>(options: null), options, cancellationToken);
+
+    /// <summary>Reads a key as JSON, with the given serializer options.</summary>
+    /// <returns>The entry, or null if the key does not exist.</returns>
+    /// <exception cref="JsonException">The value is not valid JSON for this type, or is null.</exception>
+    /// <exception cref="DiststoreException">The read failed.</exception>
+    [RequiresUnreferencedCode(ReflectionJson.Warning)]
+    [RequiresDynamicCode(ReflectionJson.Warning)]
+    public virtual Task<DiststoreEntry<T>?> GetJsonAsync<T>(
+        string key,
+        JsonSerializerOptions? serializerOptions,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+        where T : notnull => GetJsonAsync(key, ReflectionJson.TypeOf<T>(serializerOptions), options, cancellationToken);
+
     /// <summary>
     /// Reads a key from the masters or, if it is a local-only entry, from the node that has it. Returns null if the key
     /// does not exist.
     /// </summary>
     /// <exception cref="DiststoreException">The read failed, or a node did not respond.</exception>
-    public Task<DiststoreEntry?> GetAnywhereAsync(
+    public virtual Task<DiststoreEntry?> GetAnywhereAsync(
         string key,
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
@@ -147,7 +180,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Reads a key only if its version differs from a known one.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<ConditionalReadResult> GetIfChangedAsync(
+    public virtual Task<ConditionalReadResult> GetIfChangedAsync(
         string key,
         EntryVersion knownVersion,
         ReadOptions? options = null,
@@ -156,7 +189,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Reads the metadata of a key. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<EntryInfo?> GetInfoAsync(
+    public virtual Task<EntryInfo?> GetInfoAsync(
         string key,
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
@@ -165,7 +198,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Opens a value, or a range of it, as a stream. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreRequestException">The range lies outside the value.</exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<OpenedEntry?> OpenReadAsync(
+    public virtual Task<OpenedEntry?> OpenReadAsync(
         string key,
         ValueRange? range = null,
         ReadOptions? options = null,
@@ -174,7 +207,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Reads any number of keys, in the given order, but not from one snapshot.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public IAsyncEnumerable<KeyValuePair<string, DiststoreEntry?>> GetManyAsync(
+    public virtual IAsyncEnumerable<KeyValuePair<string, DiststoreEntry?>> GetManyAsync(
         IEnumerable<string> keys,
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
@@ -191,7 +224,7 @@ public sealed class DiststoreClient : IDisposable
     /// The values exceed the maximum size of a snapshot, about 8 MiB.
     /// </exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<IReadOnlyList<DiststoreEntry?>> GetSnapshotAsync(
+    public virtual Task<IReadOnlyList<DiststoreEntry?>> GetSnapshotAsync(
         IReadOnlyList<string> keys,
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
@@ -203,7 +236,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Lists keys without values, ordered by the UTF-8 bytes of the keys.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
-    public IAsyncEnumerable<EntryInfo> ListAsync(
+    public virtual IAsyncEnumerable<EntryInfo> ListAsync(
         string prefix = "",
         ListOptions? options = null,
         CancellationToken cancellationToken = default
@@ -211,7 +244,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Lists keys with their values, ordered by the UTF-8 bytes of the keys.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
-    public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(
+    public virtual IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(
         string prefix = "",
         ListOptions? options = null,
         CancellationToken cancellationToken = default
@@ -219,7 +252,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Counts keys.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
-    public Task<KeyCount> CountAsync(
+    public virtual Task<KeyCount> CountAsync(
         string prefix = "",
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
@@ -228,7 +261,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Stores bytes.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> PutAsync(
+    public virtual Task<WriteResult> PutAsync(
         string key,
         ReadOnlyMemory<byte> value,
         PutOptions? options = null,
@@ -249,7 +282,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Stores text as UTF-8.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> PutAsync(
+    public virtual Task<WriteResult> PutAsync(
         string key,
         string text,
         PutOptions? options = null,
@@ -270,7 +303,7 @@ public sealed class DiststoreClient : IDisposable
     /// </summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> PutAsync(
+    public virtual Task<WriteResult> PutAsync(
         string key,
         Stream value,
         PutOptions? options = null,
@@ -293,7 +326,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Stores a value as JSON, with the media type <c>application/json</c>.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> PutJsonAsync<T>(
+    public virtual Task<WriteResult> PutJsonAsync<T>(
         string key,
         T value,
         JsonTypeInfo<T> type,
@@ -307,10 +340,35 @@ public sealed class DiststoreClient : IDisposable
             cancellationToken
         );
 
+    /// <summary>Stores a value as JSON, with <see cref="JsonSerializerOptions.Web"/>.</summary>
+    /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
+    /// <exception cref="DiststoreException">The write was not applied.</exception>
+    [RequiresUnreferencedCode(ReflectionJson.Warning)]
+    [RequiresDynamicCode(ReflectionJson.Warning)]
+    public virtual Task<WriteResult> PutJsonAsync<T>(
+        string key,
+        T value,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => PutJsonAsync(key, value, ReflectionJson.TypeOf<T>(options: null), options, cancellationToken);
+
+    /// <summary>Stores a value as JSON, with the given serializer options.</summary>
+    /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
+    /// <exception cref="DiststoreException">The write was not applied.</exception>
+    [RequiresUnreferencedCode(ReflectionJson.Warning)]
+    [RequiresDynamicCode(ReflectionJson.Warning)]
+    public virtual Task<WriteResult> PutJsonAsync<T>(
+        string key,
+        T value,
+        JsonSerializerOptions? serializerOptions,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => PutJsonAsync(key, value, ReflectionJson.TypeOf<T>(serializerOptions), options, cancellationToken);
+
     /// <summary>Deletes a key.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> DeleteAsync(
+    public virtual Task<WriteResult> DeleteAsync(
         string key,
         WriteOptions? options = null,
         CancellationToken cancellationToken = default
@@ -319,7 +377,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Changes or removes the expiry of a key. The value stays, but gets a new version.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> TouchAsync(
+    public virtual Task<WriteResult> TouchAsync(
         string key,
         Expiry expiry,
         WriteOptions? options = null,
@@ -329,7 +387,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Adds to a 64-bit integer that is stored as decimal text. A missing key counts as 0.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<IncrementResult> IncrementAsync(
+    public virtual Task<IncrementResult> IncrementAsync(
         string key,
         long by = 1,
         IncrementOptions? options = null,
@@ -339,7 +397,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Applies several writes atomically if all conditions hold.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<TransactionResult> TransactAsync(
+    public virtual Task<TransactionResult> TransactAsync(
         DiststoreTransaction transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default
@@ -352,7 +410,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Deletes all keys with a prefix, in batches. Keys written in the meantime may be deleted too.</summary>
     /// <returns>The number of deleted keys.</returns>
     /// <exception cref="DiststoreException">The operation failed. Some keys may remain.</exception>
-    public Task<long> DeletePrefixAsync(string prefix, CancellationToken cancellationToken = default)
+    public virtual Task<long> DeletePrefixAsync(string prefix, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(prefix);
         Keys.CheckPrefix(prefix);
@@ -362,7 +420,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Deletes all keys of the cluster, in the same way as <see cref="DeletePrefixAsync"/>.</summary>
     /// <returns>The number of deleted keys.</returns>
     /// <exception cref="DiststoreException">The operation failed. Some keys may remain.</exception>
-    public Task<long> DeleteAllAsync(CancellationToken cancellationToken = default) =>
+    public virtual Task<long> DeleteAllAsync(CancellationToken cancellationToken = default) =>
         _writes.DeletePrefixAsync(prefix: null, cancellationToken);
 
     /// <summary>Waits for a lease: a lock that only one holder can have at a time.</summary>
@@ -382,7 +440,7 @@ public sealed class DiststoreClient : IDisposable
     /// The cluster rejected the request, for example because the bearer token does not permit it.
     /// </exception>
     /// <exception cref="DiststoreResponseException">A response does not come from a Diststore server.</exception>
-    public Task<DiststoreLease> AcquireLeaseAsync(
+    public virtual Task<DiststoreLease> AcquireLeaseAsync(
         string key,
         TimeSpan term,
         CancellationToken cancellationToken = default
@@ -397,7 +455,7 @@ public sealed class DiststoreClient : IDisposable
     /// </remarks>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreException">The lease was not acquired, or the outcome is unknown.</exception>
-    public Task<DiststoreLease?> TryAcquireLeaseAsync(
+    public virtual Task<DiststoreLease?> TryAcquireLeaseAsync(
         string key,
         TimeSpan term,
         CancellationToken cancellationToken = default
@@ -406,7 +464,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Streams changes in order, each once, across failovers. Overwritten changes may be skipped.</summary>
     /// <exception cref="DiststoreChangesGoneException">The changes are no longer available.</exception>
     /// <exception cref="DiststoreException">The watch failed.</exception>
-    public IAsyncEnumerable<Change> WatchAsync(
+    public virtual IAsyncEnumerable<Change> WatchAsync(
         WatchOptions? options = null,
         CancellationToken cancellationToken = default
     ) => _watches.WatchAsync(options ?? new WatchOptions(), cancellationToken);
@@ -420,7 +478,7 @@ public sealed class DiststoreClient : IDisposable
     /// <see cref="DiststoreClientOptions.WatchTimeout"/>.
     /// </remarks>
     /// <exception cref="DiststoreException">The watch failed.</exception>
-    public IAsyncEnumerable<Change> FollowAsync(
+    public virtual IAsyncEnumerable<Change> FollowAsync(
         WatchOptions? options = null,
         CancellationToken cancellationToken = default
     ) => _watches.FollowAsync(options ?? new WatchOptions(), cancellationToken);
@@ -429,21 +487,21 @@ public sealed class DiststoreClient : IDisposable
     /// Returns the resume token (<see cref="Change.Id"/>) of the latest change, for <see cref="WatchOptions.Since"/>.
     /// </summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<string> GetPositionAsync(CancellationToken cancellationToken = default) =>
+    public virtual Task<string> GetPositionAsync(CancellationToken cancellationToken = default) =>
         _listings.GetPositionAsync(cancellationToken);
 
     /// <summary>
     /// Checks whether the changes after a resume token (<see cref="Change.Id"/>) are still available.
     /// </summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken = default)
+    public virtual Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(id);
         return _watches.CanResumeAsync(id, cancellationToken);
     }
 
     /// <summary>Closes all connections. Has no effect on a session.</summary>
-    public void Dispose()
+    public virtual void Dispose()
     {
         // _instruments is null in a session. A session must not dispose of the shared runner and its connections.
         if (_instruments is not null)
@@ -451,6 +509,8 @@ public sealed class DiststoreClient : IDisposable
             _runner.Dispose();
             _instruments.Dispose();
         }
+
+        GC.SuppressFinalize(this);
     }
 
     private static PutOptions WithDefaultType(PutOptions? options, string contentType)

@@ -223,6 +223,28 @@ public sealed partial class ServerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Json_without_metadata_uses_the_web_defaults_or_the_given_options()
+    {
+        var value = new Offer(UnitPrice: 3);
+        var snakeCase = new JsonSerializerOptions { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+        await _client.PutJsonAsync("web", value);
+        await _client.PutJsonAsync("snake", value, snakeCase);
+
+        DiststoreEntry web = (await _client.GetAsync("web"))!;
+        DiststoreEntry snake = (await _client.GetAsync("snake"))!;
+        Assert.Equal(("application/json", """{"unitPrice":3}"""), (web.ContentType, web.GetText()));
+        Assert.Equal("""{"unit_price":3}""", snake.GetText());
+        Assert.Equal(value, web.GetJson<Offer>());
+        Assert.Equal(value, snake.GetJson<Offer>(snakeCase));
+        Assert.Equal(value, (await _client.GetJsonAsync<Offer>("web"))?.Value);
+        Assert.Equal(value, (await _client.GetJsonAsync<Offer>("snake", snakeCase))?.Value);
+
+        var stale = new PutOptions { Condition = WriteCondition.IfVersion(snake.Version!.Value) };
+        Assert.False((await _client.PutJsonAsync("web", value, stale)).IsApplied);
+        Assert.False((await _client.PutJsonAsync("web", value, snakeCase, stale)).IsApplied);
+    }
+
+    [Fact]
     public async Task Json_is_serialized_and_deserialized()
     {
         await _client.PutJsonAsync("k", new Point(1, 2), PointContext.Default.Point);
@@ -503,6 +525,8 @@ public sealed partial class ServerTests : IAsyncLifetime
     }
 
     internal sealed record Point(int X, int Y);
+
+    private sealed record Offer(int UnitPrice);
 
     [JsonSerializable(typeof(Point))]
     internal sealed partial class PointContext : JsonSerializerContext;

@@ -6,22 +6,27 @@ namespace Diststore.Client;
 /// <summary>
 /// Operations on a cluster. An operation that changes the cluster is not retried if its outcome is unknown.
 /// </summary>
-public sealed class ClusterOperations
+public class ClusterOperations
 {
     private const string Path = "/v1/cluster";
 
     private readonly CallRunner _runner;
 
+#pragma warning disable CS8618 // A mock overrides the members that use the fields.
+    /// <summary>Creates an instance for a mock, which must override each member that the test calls.</summary>
+    protected ClusterOperations() { }
+#pragma warning restore CS8618
+
     internal ClusterOperations(CallRunner runner) => _runner = runner;
 
     /// <summary>Returns the masters and all live nodes.</summary>
     /// <exception cref="DiststoreException">No node responded.</exception>
-    public Task<ClusterState> GetAsync(CancellationToken cancellationToken = default) =>
+    public virtual Task<ClusterState> GetAsync(CancellationToken cancellationToken = default) =>
         RunAsync(new Call("cluster", HttpMethod.Get, Path, RetryCondition.Always), cancellationToken);
 
     /// <summary>Checks whether any of the addresses can serve reads.</summary>
     /// <exception cref="DiststoreException">No node responded.</exception>
-    public Task<bool> IsReadyAsync(CancellationToken cancellationToken = default)
+    public virtual Task<bool> IsReadyAsync(CancellationToken cancellationToken = default)
     {
         var call = new Call("ready", HttpMethod.Get, "/health/ready", RetryCondition.Always);
         return _runner.RunAsync(call, Parse, cancellationToken);
@@ -41,7 +46,7 @@ public sealed class ClusterOperations
     /// <exception cref="DiststoreRequestException">
     /// The node is not a master, or no other node can take over the role.
     /// </exception>
-    public Task<ClusterState> StepDownAsync(string? node = null, CancellationToken cancellationToken = default)
+    public virtual Task<ClusterState> StepDownAsync(string? node = null, CancellationToken cancellationToken = default)
     {
         string query = node is null ? "" : $"?node={Keys.Escape(node)}";
         return ChangeAsync("step_down", $"{Path}/step-down{query}", cancellationToken);
@@ -54,7 +59,7 @@ public sealed class ClusterOperations
     /// <param name="duration">Up to one day, in whole seconds. Zero ends the restart grace.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <exception cref="DiststoreRequestException">The node is not a master in sync.</exception>
-    public Task<ClusterState> SetMaintenanceAsync(
+    public virtual Task<ClusterState> SetMaintenanceAsync(
         string node,
         TimeSpan duration,
         CancellationToken cancellationToken = default
@@ -76,7 +81,7 @@ public sealed class ClusterOperations
     /// </param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <exception cref="DiststoreRequestException">The cluster refuses the election.</exception>
-    public Task<ClusterState> ForceElectionAsync(
+    public virtual Task<ClusterState> ForceElectionAsync(
         string node,
         bool acceptDataLoss,
         CancellationToken cancellationToken = default
@@ -94,7 +99,7 @@ public sealed class ClusterOperations
     /// <summary>Streams a consistent backup from a master. An incomplete backup cannot be restored.</summary>
     /// <returns>A stream that the caller must dispose.</returns>
     /// <exception cref="DiststoreException">No master can create a backup.</exception>
-    public Task<Stream> OpenBackupAsync(CancellationToken cancellationToken = default)
+    public virtual Task<Stream> OpenBackupAsync(CancellationToken cancellationToken = default)
     {
         // A backup changes nothing, so the request can always be retried.
         var call = new Call("backup", HttpMethod.Post, $"{Path}/backup", RetryCondition.Always);

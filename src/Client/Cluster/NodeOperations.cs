@@ -5,7 +5,7 @@ using System.Text;
 namespace Diststore.Client;
 
 /// <summary>Operations on a single node. Writes with an unknown outcome are not retried.</summary>
-public sealed class NodeOperations
+public class NodeOperations
 {
     // The limit for a line of the list of keys. Percent-encoding can triple the size of a key.
     private const int MaxLineBytes = 4 * Keys.MaxBytes;
@@ -13,6 +13,11 @@ public sealed class NodeOperations
     private readonly CallRunner _runner;
     private readonly EntryReads _reads;
     private readonly string _nodeQuery;
+
+#pragma warning disable CS8618 // A mock overrides the members that use the fields.
+    /// <summary>Creates an instance for a mock, which must override each member that the test calls.</summary>
+    protected NodeOperations() { }
+#pragma warning restore CS8618
 
     internal NodeOperations(CallRunner runner, EntryReads reads, string? node)
     {
@@ -26,12 +31,12 @@ public sealed class NodeOperations
     /// the node does not have the key.
     /// </summary>
     /// <exception cref="DiststoreException">The node is unknown or did not respond.</exception>
-    public Task<DiststoreEntry?> GetAsync(string key, CancellationToken cancellationToken = default) =>
+    public virtual Task<DiststoreEntry?> GetAsync(string key, CancellationToken cancellationToken = default) =>
         _reads.GetAsync("/getlocal/", key, options: null, cancellationToken, operation: "get_local", _nodeQuery);
 
     /// <summary>Stores bytes as a local-only entry. See <see cref="DiststoreClient.GetAnywhereAsync"/>.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
-    public Task PutAsync(
+    public virtual Task PutAsync(
         string key,
         ReadOnlyMemory<byte> value,
         string? contentType = null,
@@ -56,7 +61,7 @@ public sealed class NodeOperations
 
     /// <summary>Stores text as a local-only entry.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
-    public Task PutAsync(
+    public virtual Task PutAsync(
         string key,
         string text,
         string? contentType = null,
@@ -70,7 +75,7 @@ public sealed class NodeOperations
     /// <summary>Deletes a local-only entry.</summary>
     /// <returns>True if the entry existed.</returns>
     /// <exception cref="DiststoreOutcomeUnknownException">The delete may have been applied.</exception>
-    public Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default)
+    public virtual Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default)
     {
         string target = $"/local/{Keys.ToSegment(key)}{_nodeQuery}";
         var call = new Call("delete_local", HttpMethod.Delete, target, RetryCondition.IfNotSent);
@@ -87,7 +92,7 @@ public sealed class NodeOperations
 
     /// <summary>Streams the keys of the node in order.</summary>
     /// <exception cref="DiststoreException">The node did not respond, or the list is incomplete.</exception>
-    public async IAsyncEnumerable<string> ListKeysAsync(
+    public virtual async IAsyncEnumerable<string> ListKeysAsync(
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {

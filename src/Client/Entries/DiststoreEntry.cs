@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -9,7 +10,11 @@ public sealed class DiststoreEntry
 {
     private readonly string? _valueError;
 
-    internal DiststoreEntry(EntryInfo info, ReadOnlyMemory<byte> value, string? valueError = null)
+    /// <summary>Creates an entry, for example as the result of a mock.</summary>
+    public DiststoreEntry(EntryInfo info, ReadOnlyMemory<byte> value)
+        : this(info, value, valueError: null) { }
+
+    internal DiststoreEntry(EntryInfo info, ReadOnlyMemory<byte> value, string? valueError)
     {
         Info = info;
         Value = value;
@@ -46,6 +51,19 @@ public sealed class DiststoreEntry
         return JsonSerializer.Deserialize(Value.Span, type);
     }
 
+    /// <summary>Deserializes the value from JSON, with <see cref="JsonSerializerOptions.Web"/>.</summary>
+    /// <exception cref="JsonException">The value is not valid JSON for this type.</exception>
+    [RequiresUnreferencedCode(ReflectionJson.Warning)]
+    [RequiresDynamicCode(ReflectionJson.Warning)]
+    public T? GetJson<T>() => GetJson(ReflectionJson.TypeOf<T>(options: null));
+
+    /// <summary>Deserializes the value from JSON, with the given serializer options.</summary>
+    /// <exception cref="JsonException">The value is not valid JSON for this type.</exception>
+    [RequiresUnreferencedCode(ReflectionJson.Warning)]
+    [RequiresDynamicCode(ReflectionJson.Warning)]
+    public T? GetJson<T>(JsonSerializerOptions? serializerOptions) =>
+        GetJson(ReflectionJson.TypeOf<T>(serializerOptions));
+
     /// <summary>Returns the key and the version.</summary>
     public override string ToString() => $"{Key} ({Version?.ToString() ?? "local-only"})";
 
@@ -65,7 +83,8 @@ public sealed class DiststoreEntry
 public sealed class DiststoreEntry<T>
     where T : notnull
 {
-    internal DiststoreEntry(EntryInfo info, T value)
+    /// <summary>Creates an entry, for example as the result of a mock.</summary>
+    public DiststoreEntry(EntryInfo info, T value)
     {
         Info = info;
         Value = value;

@@ -3,12 +3,13 @@ namespace Diststore.Client;
 /// <summary>A value that is read as a stream. Dispose it to release its connection.</summary>
 public sealed class OpenedEntry : IAsyncDisposable, IDisposable
 {
-    internal OpenedEntry(EntryInfo info, Stream content, long offset, long? total)
+    /// <summary>Creates an entry, for example as the result of a mock.</summary>
+    public OpenedEntry(EntryInfo info, Stream content, long offset, long? totalSize)
     {
         Info = info;
         Content = content;
         Offset = offset;
-        TotalSize = total;
+        TotalSize = totalSize;
     }
 
     /// <summary>The metadata. Its <see cref="EntryInfo.Size"/> is the size of the returned range.</summary>

@@ -3,11 +3,15 @@ namespace Diststore.Client;
 /// <summary>The base class of all failures of a call. The derived type tells whether a write was applied.</summary>
 public abstract class DiststoreException : Exception
 {
-    private protected DiststoreException(string message, Exception? cause)
-        : base(message, cause) { }
+    private protected DiststoreException(string message, Exception? innerException)
+        : base(message, innerException) { }
 
     /// <summary>The <see cref="DiststoreProblem"/> in the last response, or null.</summary>
-    public string? Problem => Failure?.ProblemCode;
+    public string? Problem
+    {
+        get => field ?? Failure?.ProblemCode;
+        init;
+    }
 
     /// <summary>The description in the last response, or null.</summary>
     public string? Detail => Failure?.Detail;
@@ -27,8 +31,9 @@ public abstract class DiststoreException : Exception
 /// <summary>The server rejected the request. Nothing was applied. A retry would fail too.</summary>
 public sealed class DiststoreRequestException : DiststoreException
 {
-    internal DiststoreRequestException(string message, Exception? cause = null)
-        : base(message, cause) { }
+    /// <summary>Creates the exception, for example for a mock.</summary>
+    public DiststoreRequestException(string message, Exception? innerException = null)
+        : base(message, innerException) { }
 }
 
 /// <summary>No server could handle the request in time. Nothing was applied, so the call can be retried.</summary>
@@ -49,8 +54,9 @@ public sealed class DiststoreUnavailableException : DiststoreException
 /// </remarks>
 public sealed class DiststoreOutcomeUnknownException : DiststoreException
 {
-    internal DiststoreOutcomeUnknownException(string message, string? idempotencyKey, Exception? cause = null)
-        : base(message, cause) => IdempotencyKey = idempotencyKey;
+    /// <summary>Creates the exception, for example for a mock.</summary>
+    public DiststoreOutcomeUnknownException(string message, string? idempotencyKey, Exception? innerException = null)
+        : base(message, innerException) => IdempotencyKey = idempotencyKey;
 
     /// <summary>
     /// The idempotency key with which the call can be repeated, or null. It is set if you chose the idempotency key, or
@@ -63,8 +69,9 @@ public sealed class DiststoreOutcomeUnknownException : DiststoreException
 /// <summary>A response is larger than the client accepts, or does not come from a Diststore server.</summary>
 public sealed class DiststoreResponseException : DiststoreException
 {
-    internal DiststoreResponseException(string message, Exception? cause = null)
-        : base(message, cause) { }
+    /// <summary>Creates the exception, for example for a mock.</summary>
+    public DiststoreResponseException(string message, Exception? innerException = null)
+        : base(message, innerException) { }
 }
 
 /// <summary>
@@ -73,8 +80,9 @@ public sealed class DiststoreResponseException : DiststoreException
 /// </summary>
 public sealed class DiststoreChangesGoneException : DiststoreException
 {
-    internal DiststoreChangesGoneException(string message, string? id)
-        : base(message, cause: null)
+    /// <summary>Creates the exception, for example for a mock.</summary>
+    public DiststoreChangesGoneException(string message, string? id)
+        : base(message, innerException: null)
     {
         Id = id;
         Failure = new Failure(FailureKind.NotEvaluated, message) { ProblemCode = DiststoreProblem.Gone, Status = 410 };

@@ -8,7 +8,7 @@ namespace Diststore.Client;
 /// the loss in time. To be safe from such a process, let the protected resource refuse every <see cref="FencingToken"/>
 /// below the highest one that the resource has seen.
 /// </remarks>
-public sealed class DiststoreLease : IAsyncDisposable
+public class DiststoreLease : IAsyncDisposable
 {
     // The share of the term, counted from the last renewal, during which this process regards the lease as held. The
     // rest of the term allows for clocks that run at different rates, and the time that the application needs to stop
@@ -28,6 +28,11 @@ public sealed class DiststoreLease : IAsyncDisposable
     private EntryVersion? _version;
     private long _renewedAt; // the timestamp at which the last successful write was sent
     private int _isDisposed;
+
+#pragma warning disable CS8618 // A mock overrides the members that use the fields.
+    /// <summary>Creates an instance for a mock, which must override each member that the test calls.</summary>
+    protected DiststoreLease() { }
+#pragma warning restore CS8618
 
     internal DiststoreLease(
         DiststoreClient client,
@@ -49,26 +54,26 @@ public sealed class DiststoreLease : IAsyncDisposable
     }
 
     /// <summary>The key.</summary>
-    public string Key => _value.Key;
+    public virtual string Key => _value.Key;
 
     /// <summary>The value that the key has while the lease is held. No other holder writes the same value.</summary>
-    public ReadOnlyMemory<byte> Value => _value.Bytes;
+    public virtual ReadOnlyMemory<byte> Value => _value.Bytes;
 
     /// <summary>A number that is higher than the fencing token of every earlier holder.</summary>
-    public FencingToken FencingToken { get; }
+    public virtual FencingToken FencingToken { get; }
 
     /// <summary>Fires before another holder can begin, and when the lease is disposed of.</summary>
     /// <remarks>
     /// It fires after 90 % of the term without a renewal. Of the other 10 %, half allows for clocks that run at
     /// different rates, and half is the time to stop the work.
     /// </remarks>
-    public CancellationToken Lost { get; }
+    public virtual CancellationToken Lost { get; }
 
     /// <summary>
     /// Indicates whether the lease is held. This property reads the clock, so it is correct even if <see cref="Lost"/>
     /// fires late.
     /// </summary>
-    public bool IsHeld => !Lost.IsCancellationRequested && TimeUntilLost > TimeSpan.Zero;
+    public virtual bool IsHeld => !Lost.IsCancellationRequested && TimeUntilLost > TimeSpan.Zero;
 
     private TimeSpan RenewalInterval => _value.Term / 3;
 
@@ -88,8 +93,9 @@ public sealed class DiststoreLease : IAsyncDisposable
     /// <remarks>
     /// If the cluster does not respond, this does not throw. Another holder can then begin after the term.
     /// </remarks>
-    public async ValueTask DisposeAsync()
+    public virtual async ValueTask DisposeAsync()
     {
+        GC.SuppressFinalize(this);
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
         {
             return;
