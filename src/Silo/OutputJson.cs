@@ -3,11 +3,15 @@ using System.Text.Json.Serialization;
 
 namespace Diststore.Silo;
 
-/// <summary>The lines of JSON that <c>diststored</c> prints, and the command <c>diststore</c> reads.</summary>
+/// <summary>The lines of JSON that <c>diststored</c> prints for other programs.</summary>
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
+[JsonSerializable(typeof(NodeAddresses))]
 [JsonSerializable(typeof(VerifiedBackup))]
 [JsonSerializable(typeof(VoterList))]
 internal sealed partial class OutputJson : JsonSerializerContext;
+
+/// <summary>The output of <c>--http-port 0</c>. Programs find the line by its first member, so keep that.</summary>
+internal sealed record NodeAddresses(string Url, string? Redis, string? RedisLocalCache, string ForGateways);
 
 /// <summary>The output of <c>--verify</c>.</summary>
 internal sealed record VerifiedBackup(

@@ -66,6 +66,13 @@ static async Task RunOfflineAsync(OfflineRequest request, SiloSettings settings,
 
 static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
 {
+    SiloSettings first = options.Nodes[0];
+    using var freePorts = new FreePorts();
+    if (first.TakesFreePorts)
+    {
+        freePorts.AssignTo(first, options.Configuration);
+    }
+
     foreach (SiloSettings node in options.Nodes)
     {
         PortCheck.Run(node);
@@ -74,7 +81,7 @@ static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
     using var console = new ConsoleLog(options.Configuration, options.DefaultLogLevel);
     using var logs = new NodeLogs(options, console);
     await using Clustering clustering = await Clustering.OpenAsync(
-        options.Nodes[0],
+        first,
         logs.ProcessLog.Loggers,
         logs.ProcessLog.Events.Recorder
     );
@@ -84,6 +91,11 @@ static async Task RunNodesAsync(StartupOptions options, CancellationToken stop)
     Task reporting = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, stop);
 
     await nodes.StartAsync(stop);
+    if (first.TakesFreePorts)
+    {
+        Console.WriteLine(StartupBanner.Json(first));
+    }
+
     console.PrintBanner(StartupBanner.Text(options));
     await nodes.RunAsync(stop);
     await reporting;

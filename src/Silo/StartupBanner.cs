@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json;
 using Diststore.Server.Hosting;
 using Diststore.Silo.Settings;
 
@@ -36,6 +37,20 @@ internal static class StartupBanner
         text.AppendLine($"Open {dashboard}/ in a browser to see the cluster.");
         text.Append("Ctrl-C stops.");
         return text.ToString();
+    }
+
+    /// <summary>Returns the addresses of a node as one line, for the program that has started it.</summary>
+    public static string Json(SiloSettings node)
+    {
+        var addresses = new NodeAddresses(
+            node.Url,
+            RedisAt(node.Redis.Port),
+            RedisAt(node.Redis.LocalCachePort),
+            $"{node.Address}:{node.Silo.GatewayPort}"
+        );
+        return JsonSerializer.Serialize(addresses, OutputJson.Default.NodeAddresses);
+
+        string? RedisAt(int port) => port == 0 ? null : $"{node.RedisAddress}:{port}";
     }
 
     private static void AppendExamples(StringBuilder text, IReadOnlyList<SiloSettings> nodes)

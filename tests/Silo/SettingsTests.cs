@@ -191,7 +191,7 @@ public sealed class SettingsTests
     [Theory]
     [InlineData("Http:Port", "abc", "is invalid. It takes a whole number from 0 to 65535.")]
     [InlineData("limits:maxwatchers", "99999999999", "It takes a whole number from 1 to")]
-    [InlineData("Http:Port", "0", "on a gateway only")]
+    [InlineData("Https:Port", "0", "on a gateway only")]
     [InlineData("Http:Port", "65536", "and 65535")]
     [InlineData("Http:Port", "", "is invalid")]
     [InlineData("Http:Port", "11111", "differ")]

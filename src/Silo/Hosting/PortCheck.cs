@@ -30,7 +30,11 @@ internal static class PortCheck
         }
 
         CheckPort(settings, "Silo:Port", settings.Silo.Port, SocketType.Stream);
-        CheckPort(settings, "Silo:Port", settings.Silo.Port, SocketType.Dgram);
+        if (!settings.TakesFreePorts)
+        {
+            CheckPort(settings, "Silo:Port", settings.Silo.Port, SocketType.Dgram);
+        }
+
         CheckPort(settings, "Silo:GatewayPort", settings.Silo.GatewayPort, SocketType.Stream);
         if (settings.Cluster.Join.Count > 0)
         {

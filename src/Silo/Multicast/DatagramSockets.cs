@@ -33,6 +33,11 @@ internal sealed class DatagramSockets(SiloSettings settings, ClusterMembers memb
     /// <summary>Binds the sockets. Datagrams that are sent before this call are lost.</summary>
     public void Open()
     {
+        if (settings.TakesFreePorts)
+        {
+            return;
+        }
+
         _ownSocket = new Socket(settings.Address.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
         {
             ReceiveBufferSize = ReceiveBufferBytes,

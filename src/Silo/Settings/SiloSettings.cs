@@ -58,6 +58,11 @@ internal sealed record SiloSettings : CommonSettings
     public PeerIdentity? Identity =>
         HasClusterKey ? ClusterKey.IdentityOf(ClusterKeys[0], PeerRole.Node, Node.Name) : null;
 
+    /// <summary>
+    /// True if <c>Http:Port</c> was given as 0. Such a node is alone in its cluster, so it opens no UDP sockets.
+    /// </summary>
+    public bool TakesFreePorts { get; private set; }
+
     /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
     public IPEndPoint? Group => Multicast.Enabled ? new(IPAddress.Parse(Multicast.Group), Multicast.Port) : null;
 
@@ -102,6 +107,12 @@ internal sealed record SiloSettings : CommonSettings
         {
             settings.Load(configuration);
             settings.CheckPorts(nodeCount: 1);
+            if (settings.Http.Port == 0)
+            {
+                settings.TakesFreePorts = true;
+                settings.Multicast.Enabled = false;
+            }
+
             return [settings];
         }
 
@@ -127,6 +138,10 @@ internal sealed record SiloSettings : CommonSettings
         // may be invalid.
         settings.Node.Name = NodeFolders.NameOf(1);
         settings.Load(configuration);
+        if (settings.Http.Port == 0)
+        {
+            throw new ConfigurationException("Diststore:Http:Port can be 0 only for a single node. Remove --nodes.");
+        }
 
         // The index affects only the ports. Choose uses only a node's name and store, so any index will do.
         string[] names = NodeFolders.Choose(nodeCount.Value, name => settings.ForNode(name, index: 0));
@@ -199,10 +214,14 @@ internal sealed record SiloSettings : CommonSettings
             yield return "Data:Path takes a directory";
         }
 
-        if (Http.Port == 0 || Https.Port == 0)
+        if (Http.Port == 0 && Cluster.Join.Count > 0)
         {
-            string section = Http.Port == 0 ? "Http" : "Https";
-            yield return $"{section}:Port can be 0 on a gateway only";
+            yield return "Http:Port can be 0 only for a single node. Remove Cluster:Join, or choose a port";
+        }
+
+        if (Https.Port == 0)
+        {
+            yield return "Https:Port can be 0 on a gateway only. For free ports on a node, set only Http:Port=0";
         }
 
         if (LocalCache.MaxBytes.Bytes == 0)
