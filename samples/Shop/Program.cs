@@ -1,6 +1,5 @@
 // A shop that runs in any number of instances. All that they share is in one cluster. Sessions, data protection keys,
 // cached prices and a rate limit use the standard packages for Redis. Flags and a lease use the Diststore client.
-using System.Globalization;
 using System.Text.Json;
 using Diststore.Client;
 using Microsoft.AspNetCore.DataProtection;
@@ -15,6 +14,7 @@ builder.Configuration.AddDiststore("shop/settings/");
 builder.Services.AddDiststoreClient().Bind(builder.Configuration.GetSection("Diststore"));
 builder.Services.AddHealthChecks().AddDiststore();
 builder.Services.AddHostedService<OfferJob>();
+builder.Services.AddSingleton<Prices>();
 
 // Without FailFast, a command for a node that has just failed would wait 5 s for that node.
 var nodes = ConfigurationOptions.Parse(builder.Configuration.GetConnectionString("Redis")!);
@@ -67,12 +67,12 @@ FusionCacheEntryOptions onlyHere = cache
     .SetSkipDistributedCacheWrite(true, true);
 redis.ConnectionRestored += (_, _) => cache.Clear(allowFailSafe: true, onlyHere);
 
-app.MapGet("/", async (HttpContext context, IConfiguration settings, DiststoreClient store) =>
+app.MapGet("/", async (HttpContext context, IConfiguration settings, DiststoreClient store, Prices prices) =>
 {
     ISession? cart = await TryLoadAsync(context.Session);
     DiststoreEntry? offer = await store.GetAsync(OfferJob.Key, new ReadOptions { MaxStale = TimeSpan.FromMinutes(1) });
-    string[] prices = await Task.WhenAll(Products.All.Select(product => GetPriceAsync(product, store)));
-    string page = Page.Render(app.Urls.First(), settings["Banner"], offer?.GetText().Split(' ')[0], prices, cart);
+    string[] shown = await Task.WhenAll(Products.All.Select(product => GetPriceAsync(product, prices)));
+    string page = Page.Render(app.Urls.First(), settings["Banner"], offer?.GetText().Split(' ')[0], shown, cart);
     return Results.Content(page, "text/html; charset=utf-8");
 });
 
@@ -94,9 +94,9 @@ app.MapPost("/orders", async (HttpContext context) =>
     })
     .RequireRateLimiting("orders");
 
-app.MapPost("/products/{product}", async (string product, decimal price, DiststoreClient store) =>
+app.MapPost("/products/{product}", async (string product, decimal price, Prices prices) =>
 {
-    await store.PutAsync($"shop/prices/{product}", price.ToString(CultureInfo.InvariantCulture));
+    await prices.SetAsync(product, price);
     await cache.RemoveAsync($"price/{product}");
     return Results.NoContent();
 });
@@ -118,9 +118,5 @@ static async Task<ISession?> TryLoadAsync(ISession session)
 }
 
 // Real prices depend on stock, customers and contracts, and take long to compute.
-async Task<string> GetPriceAsync(string product, DiststoreClient store) =>
-    await cache.GetOrSetAsync($"price/{product}", async cancellationToken =>
-    {
-        DiststoreEntry? price = await store.GetAsync($"shop/prices/{product}", ReadOptions.Strong, cancellationToken);
-        return price?.GetText() ?? "10.00";
-    });
+async Task<string> GetPriceAsync(string product, Prices prices) =>
+    await cache.GetOrSetAsync($"price/{product}", cancellationToken => prices.GetAsync(product, cancellationToken));

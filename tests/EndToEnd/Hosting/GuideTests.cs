@@ -100,6 +100,14 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
         );
     }
 
+    [Theory]
+    [InlineData("samples/Shop/Prices.cs")]
+    [InlineData("samples/Shop.Tests/PricesMockTests.cs")]
+    [InlineData("samples/Shop.Tests/DiststoreFixture.cs")]
+    [InlineData("samples/Shop.Tests/PricesTests.cs")]
+    public void The_guide_to_tests_shows_the_files_of_the_sample(string file) =>
+        Assert.Contains(Read(file), Read("docs/guides/test-your-program.md"), StringComparison.Ordinal);
+
     /// <inheritdoc/>
     public void Dispose() => _directory.Dispose();
 
