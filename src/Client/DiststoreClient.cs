@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Http.Headers;
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -146,6 +147,7 @@ public class DiststoreClient : IDisposable
     /// <exception cref="DiststoreException">The read failed.</exception>
     [RequiresUnreferencedCode(ReflectionJson.Warning)]
     [RequiresDynamicCode(ReflectionJson.Warning)]
+    [OverloadResolutionPriority(1)] // so that "new() { ... }" means the options of the call
     public virtual Task<DiststoreEntry<T>?> GetJsonAsync<T>(
         string key,
         ReadOptions? options = null,
@@ -345,6 +347,7 @@ public class DiststoreClient : IDisposable
     /// <exception cref="DiststoreException">The write was not applied.</exception>
     [RequiresUnreferencedCode(ReflectionJson.Warning)]
     [RequiresDynamicCode(ReflectionJson.Warning)]
+    [OverloadResolutionPriority(1)] // so that "new() { ... }" means the options of the call
     public virtual Task<WriteResult> PutJsonAsync<T>(
         string key,
         T value,

@@ -14,10 +14,18 @@ public abstract class DiststoreException : Exception
     }
 
     /// <summary>The description in the last response, or null.</summary>
-    public string? Detail => Failure?.Detail;
+    public string? Detail
+    {
+        get => field ?? Failure?.Detail;
+        init;
+    }
 
     /// <summary>The HTTP status of the last response, or null.</summary>
-    public int? StatusCode => Failure?.Status;
+    public int? StatusCode
+    {
+        get => field ?? Failure?.Status;
+        init;
+    }
 
     /// <summary>The last address that was tried.</summary>
     public Uri? Address { get; internal set; }
