@@ -1,7 +1,7 @@
 // The cluster's rates and latencies, each with a chart of up to five minutes.
 
 import { html, Plot, useEffect, useRef, useState } from './vendor.js';
-import { historySeconds, samples } from './feeds.js';
+import { historySeconds, samples, useFeed } from './feeds.js';
 import { compact, duration, exactTime, milliseconds, names, rate, secondsSince } from './format.js';
 
 const minRangeSeconds = 60; // the time range of a page that was just opened
@@ -15,6 +15,7 @@ const measures = [
 /** Charts. If the pointer is over one of them, all show their values at that time. */
 export function Numbers({ events = [] }) {
   const [pointed, setPointed] = useState(null);
+  const { value, error } = useFeed('/v1/activity', 1_000);
   const shown = samples[pointed] ?? samples.at(-1);
   const now = Date.now() / 1000;
   const sampledSeconds = now - (samples[0]?.time ?? now);
@@ -34,6 +35,7 @@ export function Numbers({ events = [] }) {
       )}
       <p class="hint">
         <span>${when}. Latency is the 99th percentile at the slowest node or gateway.</span>
+        ${error && html`<strong>These figures are ${value ? 'old' : 'unknown'}: ${error.message}.</strong>`}
         ${
           failovers.length > 0 &&
           html`<span class="mark">Failover at ${names(failovers.map(event => exactTime(event.time)))}</span>`
