@@ -50,8 +50,9 @@ public sealed class DashboardQueueTests(DashboardTests.Machine machine) : IClass
         await page.GetByRole(AriaRole.Table, new() { Name = "Elements" }).GetByRole(AriaRole.Link).Last.ClickAsync();
 
         int id = int.Parse(await wire.AskAsync("LINDEX bull:mail:wait -1"), provider: null);
-        await page.GetByText($$"""{"to":"customer-{{id - 1}}@example.org","subject":"Ihre Überweisung"}""")
-            .WaitForAsync();
+        ILocator job = page.GetByText($$"""{"to":"customer-{{id - 1}}@example.org","subject":"Ihre Überweisung"}""");
+        await job.WaitForAsync();
+        await Assertions.Expect(job).ToBeInViewportAsync();
         await SavePictureAsync(page, "job.png");
     }
 

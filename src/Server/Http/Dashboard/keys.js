@@ -26,6 +26,11 @@ export function KeysPage({ parameters, canWrite, tokenPrefix }) {
   const isEmpty = rows?.length === 0 && !list.error && !list.next;
   const isOpen = key !== null || parameters.has('new');
 
+  // The value appears at the top of the page, but its link can be far down in a list.
+  useEffect(() => {
+    if (key !== null) scrollTo(0, 0);
+  }, [key]);
+
   const onCreated = created => {
     refresh();
     location.hash = link({ key: created, ...search });
