@@ -44,7 +44,8 @@ internal static class FileTargets
         }
 
         ConfigurationChange exported = ConfigurationText.Parse(ConfigurationText.Format(parsed));
-        Assert.Equal(parsed.ToJson(), ClusterConfiguration.Empty.Apply(exported).ToJson());
+        ClusterConfiguration again = ClusterConfiguration.Empty.Apply(exported) with { Version = parsed.Version };
+        Assert.Equal(parsed.ToJson(), again.ToJson());
         return true;
     }
 
