@@ -67,20 +67,19 @@ internal sealed class ConfigCommand : ConfigurationCommand
 
     private async Task<string> ReadFileAsync(string file, CancellationToken cancellationToken)
     {
-        await using Stream input = await FileNames.OpenInputAsync(Terminal, file, "the file", cancellationToken);
-        byte[] content = new byte[MaxFileBytes + 1];
-        int length = await input.ReadAtLeastAsync(
-            content,
-            content.Length,
-            throwOnEndOfStream: false,
+        byte[] content = await FileNames.ReadInputAsync(
+            Terminal,
+            file,
+            "the file",
+            MaxFileBytes + 1,
             cancellationToken
         );
-        if (length > MaxFileBytes)
+        if (content.Length > MaxFileBytes)
         {
             throw new UsageException($"the file has more than {MaxFileBytes} bytes");
         }
 
-        return Encoding.UTF8.GetString(content, 0, length);
+        return Encoding.UTF8.GetString(content);
     }
 
     private async Task<int> ShowAsync(ParseResult parsed, SettingBody[] settings)

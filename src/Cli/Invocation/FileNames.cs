@@ -46,6 +46,21 @@ internal static class FileNames
         return new CancelableInputStream(pipeOrDevice);
     }
 
+    /// <summary>Reads the input of a command to its end, or to <paramref name="maxBytes"/> if it is longer.</summary>
+    public static async Task<byte[]> ReadInputAsync(
+        Terminal terminal,
+        string name,
+        string contentName,
+        int maxBytes,
+        CancellationToken cancellationToken
+    )
+    {
+        await using Stream input = await OpenInputAsync(terminal, name, contentName, cancellationToken);
+        byte[] content = new byte[maxBytes];
+        int length = await input.ReadAtLeastAsync(content, maxBytes, throwOnEndOfStream: false, cancellationToken);
+        return content[..length];
+    }
+
     /// <summary>Returns the path by which a child process can open the file.</summary>
     public static string InputPath(string name) =>
         IsStandardStream(name, InputDescriptor) ? "/dev/stdin" : Path.GetFullPath(name);

@@ -113,17 +113,9 @@ internal sealed record JoinFile(
             );
         }
 
-        await using Stream input = await FileNames.OpenInputAsync(terminal, name, "the join file", cancellationToken);
-
         // A longer input is cut short, which Parse notices.
-        byte[] content = new byte[MaxBytes];
-        int length = await input.ReadAtLeastAsync(
-            content,
-            content.Length,
-            throwOnEndOfStream: false,
-            cancellationToken
-        );
-        return Parse(Encoding.UTF8.GetString(content, 0, length));
+        byte[] content = await FileNames.ReadInputAsync(terminal, name, "the join file", MaxBytes, cancellationToken);
+        return Parse(Encoding.UTF8.GetString(content));
     }
 
     /// <summary>Parses a file. No error quotes its content.</summary>

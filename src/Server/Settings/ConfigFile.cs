@@ -16,14 +16,8 @@ internal static class ConfigFile
     /// <param name="path">The file.</param>
     public static IConfiguration Read(string source, string path)
     {
-        byte[] content = new byte[MaxBytes + 1]; // the extra byte reveals a file that is too long
-        string? problem = SmallFile.Read(path, MaxBytes, content, out int length, out _);
-        if (problem is not null)
-        {
-            throw new ConfigurationException($"{source} names {path}, {problem}.");
-        }
-
-        return Parse(path, new MemoryStream(content, 0, length));
+        byte[] content = ReadBytes(source, path, MaxBytes, out _);
+        return Parse(path, new MemoryStream(content));
     }
 
     /// <summary>Returns the text of a file with secrets. Adds a warning if other users can read or change it.</summary>
@@ -35,15 +29,13 @@ internal static class ConfigFile
             $"{setting} names a file that does not exist, or is in a closed folder."
         );
 
-        byte[] content = new byte[maxBytes + 1];
-        string? problem = SmallFile.Read(path, maxBytes, content, out int length, out bool isExposed);
-        ConfigurationException.ThrowIf(problem is not null, $"{setting} names {path}, {problem}.");
+        byte[] content = ReadBytes(setting, path, maxBytes, out bool isExposed);
         if (isExposed)
         {
             warnings.Add(SmallFile.Warning(setting, path));
         }
 
-        return Encoding.UTF8.GetString(content, 0, length);
+        return Encoding.UTF8.GetString(content);
     }
 
     public static IConfiguration Parse(string path, Stream json)
@@ -62,5 +54,13 @@ internal static class ConfigFile
             // The file has a repeated name, or half of a surrogate pair.
             throw new ConfigurationException($"{path} is not valid JSON: {exception.Message}");
         }
+    }
+
+    private static byte[] ReadBytes(string source, string path, int maxBytes, out bool isExposed)
+    {
+        byte[] content = new byte[maxBytes + 1]; // the extra byte reveals a file that is too long
+        string? problem = SmallFile.Read(path, maxBytes, content, out int length, out isExposed);
+        ConfigurationException.ThrowIf(problem is not null, $"{source} names {path}, {problem}.");
+        return content[..length];
     }
 }
