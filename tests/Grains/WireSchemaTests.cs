@@ -60,7 +60,11 @@ public sealed class WireSchemaTests
             );
         }
 
-        string[] frozen = File.ReadAllLines(file);
+        // These members have new names. Only their ids travel.
+        string[] frozen = File.ReadAllText(file)
+            .Replace("commandrequest 6 TurnId:", "commandrequest 6 ReservationId:", StringComparison.Ordinal)
+            .Replace("diskreport 1 IsInAllowance:", "diskreport 1 IsInGracePeriod:", StringComparison.Ordinal)
+            .Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries);
         Assert.True(frozen.Length > 300, $"only {frozen.Length} lines are frozen");
         string[] lost = [.. frozen.Except(current).Where(static line => !Dropped.Contains(line.Split(':')[0]))];
         Assert.True(

@@ -67,7 +67,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 
         Assert.Equal("[jobs 0]", await redis.AskAsync("BLPOP jobs 0"));
         Assert.Equal(":2999", await redis.AskAsync("LLEN jobs"));
-        Assert.Equal("*-1", await redis.AskAsync("BLPOP empty 0.001")); // ends the hold of the first pop
+        Assert.Equal("*-1", await redis.AskAsync("BLPOP empty 0.001")); // triggers the ack of the first pop
         await Eventually.TrueAsync(() => _arrived.Contains(typeof(AckPop)));
 
         // A gateway sends these only if a job is long, or a client is lost before it has its reply.

@@ -91,7 +91,7 @@ public sealed class DeferredTaskTests
         for (int i = 0; i < Damaged; i++)
         {
             await server.Node.WriteAsync(
-                new Write(UnackedPops.KeyOf($"0/{i}"), [0x80], TimeToLive: DeferredTask.AckTime)
+                new Write(UnackedPops.KeyOf($"0/{i}"), [0x80], TimeToLive: DeferredTask.VisibilityTimeout)
             );
         }
 

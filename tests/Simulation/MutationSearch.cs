@@ -11,7 +11,6 @@ internal static class MutationSearch
     // The scenario of SickMasters that detects a mutation.
     private static readonly Dictionary<string, string> SickScenarios = new()
     {
-        ["AllowanceIgnored"] = "HungDiskInLargeBatch",
         ["BacklogOverflowsAfterTakeover"] = "FloodAfterTakeover",
         ["CutLinkNeverDrops"] = "CutBetweenMasters",
         ["DiskHasFixedDeadline"] = "EquallySlowDisks",
@@ -19,6 +18,7 @@ internal static class MutationSearch
         ["DropWithoutWrite"] = "HungPrimaryDropsSecondary",
         ["FailoverAwaitsAllPings"] = "FrozenPrimary",
         ["FirstTimeoutDrops"] = "AllDisksHang",
+        ["GracePeriodIgnored"] = "HungDiskInLargeBatch",
         ["HangingReadsIgnored"] = "HungReads",
         ["LateCallNotReported"] = "FrozenSecondary",
         ["LostPrimaryCallsGoOn"] = "FrozenPrimary",

@@ -4,18 +4,18 @@ namespace Diststore.Core.Concurrency;
 /// The scheduler of a node. It runs tasks one at a time, in order, so the node's state needs no locks. A method on the
 /// scheduler runs to its first await without interruption. Tasks usually run on the thread pool. But waking a pool
 /// thread costs more than most tasks. So a thread that queues a task for an idle node may run that task directly, see
-/// <see cref="LendThread"/>.
+/// <see cref="AllowInlining"/>.
 /// </summary>
 public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 {
     // After this many tasks, the scheduler releases its thread, so that other nodes in the process can run.
     private const int MaxTasksPerRun = 256;
 
-    // A lent thread (see LendThread) has work of its own, so the scheduler gives the thread back after fewer tasks.
-    private const int MaxTasksOnLentThread = 16;
+    // A thread that inlines tasks has work of its own, so the scheduler gives the thread back after fewer tasks.
+    private const int MaxInlinedTasks = 16;
 
     [ThreadStatic]
-    private static bool _isThreadLent;
+    private static bool _isInliningAllowed;
 
     private readonly Queue<Task> _queue = new(); // guarded by itself
     private bool _isRunning; // guarded by _queue
@@ -24,34 +24,31 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     public override int MaximumConcurrencyLevel => 1;
 
     /// <summary>
-    /// Allows or forbids the current thread to run tasks of an idle node. A thread that is allowed to is called lent. A
-    /// lent thread may run the node's tasks whenever it queues a task, or completes a task that the node awaits. The
-    /// thread must not hold a lock at those moments. Returns the previous setting.
+    /// Allows or forbids the current thread to run tasks of an idle node. It may then run them whenever it queues a
+    /// task, or completes a task that the node awaits, so it must not hold a lock at those moments. Returns the
+    /// previous setting.
     /// </summary>
-    public static bool LendThread(bool isLent = true)
+    public static bool AllowInlining(bool isAllowed = true)
     {
-        bool wasLent = _isThreadLent;
-        _isThreadLent = isLent;
-        return wasLent;
+        bool wasAllowed = _isInliningAllowed;
+        _isInliningAllowed = isAllowed;
+        return wasAllowed;
     }
 
-    /// <summary>Runs work of a node. The caller lends its thread, and must not hold a lock.</summary>
-    public static Task<T> RunAsync<T>(TaskScheduler scheduler, Func<Task<T>> work)
+    /// <summary>Runs work of a node. It may run inline, so the caller must not hold a lock.</summary>
+    public static Task<T> RunAsync<T>(TaskScheduler scheduler, Func<Task<T>> work) =>
+        StartAsync(scheduler, work).Unwrap();
+
+    internal static Task<T> StartAsync<T>(TaskScheduler scheduler, Func<T> work)
     {
-        bool wasLent = LendThread(isLent: scheduler is NodeScheduler);
+        bool wasAllowed = AllowInlining(isAllowed: scheduler is NodeScheduler);
         try
         {
-            Task<Task<T>> started = Task.Factory.StartNew(
-                work,
-                CancellationToken.None,
-                TaskCreationOptions.DenyChildAttach,
-                scheduler
-            );
-            return started.Unwrap();
+            return Task.Factory.StartNew(work, CancellationToken.None, TaskCreationOptions.DenyChildAttach, scheduler);
         }
         finally
         {
-            LendThread(wasLent);
+            AllowInlining(wasAllowed);
         }
     }
 
@@ -71,7 +68,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 
         if (CanRunOnCurrentThread())
         {
-            Run(MaxTasksOnLentThread);
+            Run(MaxInlinedTasks);
         }
         else
         {
@@ -95,7 +92,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 
     private static bool CanRunOnCurrentThread()
     {
-        if (!_isThreadLent)
+        if (!_isInliningAllowed)
         {
             return false;
         }

@@ -21,7 +21,7 @@ internal sealed class ActiveRequests(NodeContext context)
         Interlocked.Increment(ref _count);
         try
         {
-            return await context.OnSchedulerAsync(request).WaitAsync(cancellationToken);
+            return await context.InvokeAsync(request).WaitAsync(cancellationToken);
         }
         catch (StoreFailedException)
         {

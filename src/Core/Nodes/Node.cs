@@ -252,10 +252,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// it once, before <see cref="Start"/>.
     /// </summary>
     /// <returns><see langword="null"/> if the node may join, otherwise the reason.</returns>
-    public Task<string?> JoinAsync() => _context.OnSchedulerAsync(new ClusterJoin(_context).RunAsync);
+    public Task<string?> JoinAsync() => _context.InvokeAsync(new ClusterJoin(_context).RunAsync);
 
     /// <summary>Starts the node's background loops. Call it once, when the transport works.</summary>
-    public void Start() => _ = _context.RunOnSchedulerAsync(StartLoops);
+    public void Start() => _ = _context.InvokeAsync(StartLoops);
 
     /// <summary>
     /// Stops the node gracefully. The node sends gateways to other nodes, reports itself as not ready, and hands over
@@ -266,13 +266,12 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     {
         _roleChanges.OnStopping();
         ReportStopping();
-        return _context.OnSchedulerAsync(async () =>
+        return _context.InvokeAsync(async () =>
         {
             await _roleChanges.TryLeaveMastersAsync();
             await _activeRequests.DrainAsync(_context.Settings.WriteTimeout);
             _roleManager.Primary?.End();
             _context.Stop();
-            return true;
         });
     }
 
@@ -287,7 +286,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// or else after <see cref="MemberList.PollWait"/>. Without a view, the epoch is 0.
     /// </summary>
     public Task<ResponderState> WaitForViewAsync(long knownEpoch) =>
-        _context.OnSchedulerAsync(() => _statusReporter.WaitForViewAsync(knownEpoch, () => NotReadyReason));
+        _context.InvokeAsync(() => _statusReporter.WaitForViewAsync(knownEpoch, () => NotReadyReason));
 
     /// <inheritdoc/>
     public ValueTask<ReadResult> GetAsync(
@@ -389,16 +388,11 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
-    internal Task CollectTombstonesAsync() =>
-        _context.OnSchedulerAsync(async () =>
-        {
-            await _cleanup.CollectTombstonesAsync();
-            return true;
-        });
+    internal Task CollectTombstonesAsync() => _context.InvokeAsync(_cleanup.CollectTombstonesAsync);
 
     /// <summary>Expires and purges idempotency records now. For tests.</summary>
     internal Task PurgeIdempotencyRecordsAsync() =>
-        _context.OnSchedulerAsync(async () =>
+        _context.InvokeAsync(async () =>
         {
             if (_roleManager.Primary is { } primary)
             {
@@ -406,7 +400,6 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             }
 
             await _cleanup.PurgeIdempotencyRecordsAsync();
-            return true;
         });
 
     private void StartLoops()
@@ -415,13 +408,13 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _statusReporter.HasStarted = true;
         _roleManager.Views.Adopt(_context.State.View);
 
-        _context.RunInBackground(_observer.RunAsync());
-        _context.RunInBackground(_poller.RunAsync());
-        _context.RunInBackground(_invalidations.RunHeartbeatsAsync(_roleManager.Views));
-        _context.RunInBackground(_cleanup.RunAsync());
-        _context.RunInBackground(_cleanup.RunIdempotencyPurgeAsync());
-        _context.RunInBackground(_repair.RunAsync());
-        _context.RunInBackground(_roleManager.Scrubber.RunAsync());
+        _context.Supervise(_observer.RunAsync());
+        _context.Supervise(_poller.RunAsync());
+        _context.Supervise(_invalidations.RunHeartbeatsAsync(_roleManager.Views));
+        _context.Supervise(_cleanup.RunAsync());
+        _context.Supervise(_cleanup.RunIdempotencyPurgeAsync());
+        _context.Supervise(_repair.RunAsync());
+        _context.Supervise(_roleManager.Scrubber.RunAsync());
     }
 
     private ValueTask<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken) =>
@@ -432,7 +425,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     // Polls the primary now, without waiting for the poller's next period. The primary then learns sooner that this
     // node has entered a view or has a new local-only entry.
-    private void PollSoon() => _context.RunInBackground(_poller.RefreshAsync());
+    private void PollSoon() => _context.Supervise(_poller.RefreshAsync());
 
     private void OnViewEntered()
     {
@@ -446,11 +439,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private Task<PingReply?> PingMemberAsync(string member) => _statusReporter.PingAsync(member);
 
     // These three run on any thread.
-    private void OnReadFailed(StoreFailedException reason) =>
-        _ = _context.RunOnSchedulerAsync(() => _failure.Stop(reason));
+    private void OnReadFailed(StoreFailedException reason) => _ = _context.InvokeAsync(() => _failure.Stop(reason));
 
     private void OnWriteFailed(StoreFailedException reason) =>
-        _ = _context.RunOnSchedulerAsync(() => _failure.OnWriteFailed(reason));
+        _ = _context.InvokeAsync(() => _failure.OnWriteFailed(reason));
 
-    private void OnFailure(Exception reason) => _ = _context.RunOnSchedulerAsync(() => _failure.OnError(reason));
+    private void OnFailure(Exception reason) => _ = _context.InvokeAsync(() => _failure.OnError(reason));
 }

@@ -201,7 +201,7 @@ internal sealed class NodeAccess(
     // cancelled.
     private async Task<T> CallLimitedAsync<T>(Func<Task<T>> call)
     {
-        bool hasSlot = await context.OnSchedulerAsync(() => _slots.AcquireAsync().AsTask());
+        bool hasSlot = await context.InvokeAsync(() => _slots.AcquireAsync().AsTask());
         if (!hasSlot)
         {
             throw new TimeoutException("too many calls to other nodes are in progress");
@@ -213,7 +213,7 @@ internal sealed class NodeAccess(
         }
         finally
         {
-            _ = context.RunOnSchedulerAsync(() => _slots.Release());
+            _ = context.InvokeAsync(() => _slots.Release());
         }
     }
 }

@@ -82,7 +82,7 @@ internal sealed class NodeFailure(NodeContext context, RoleManager roleManager, 
         if (!_isWaitingForRoom)
         {
             _isWaitingForRoom = true;
-            context.RunInBackground(StopWhenWritesCanResumeAsync(reason));
+            context.Supervise(StopWhenWritesCanResumeAsync(reason));
         }
     }
 

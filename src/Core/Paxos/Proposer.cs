@@ -23,11 +23,12 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
 
     private long _highestBallotNumber;
 
-    private enum Verdict
+    private enum RoundResult
     {
-        Granted, // by a majority
-        Refused, // a majority has answered, but some of it has promised a higher ballot
-        Silent, // no majority has answered
+        Chosen,
+        VotersChanged, // the newest value names other voters, so the next round must ask those
+        Preempted, // a majority has answered, but some of it has promised a higher ballot
+        NoQuorum, // no majority has answered
     }
 
     /// <summary>
@@ -71,7 +72,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         {
             // The search may adopt a newer generation, and then discards this voter's state.
             change.VotersToAsk ??= await discovery.FindVotersAsync();
-            Verdict verdict = await RunRoundAsync(change);
+            RoundResult result = await RunRoundAsync(change);
             if (change.IsComplete)
             {
                 return change.Chosen!;
@@ -90,23 +91,22 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
                 throw new MetadataUnavailableException(VoterAdvice.NoMajorityWithout(silent));
             }
 
-            if (verdict != Verdict.Granted)
+            if (result is RoundResult.Preempted or RoundResult.NoQuorum)
             {
                 await Task.Delay(pause * context.Random.NextDouble(), context.Time);
                 pause = pause * 2 < MaxPause ? pause * 2 : MaxPause;
             }
 
             // The next attempt looks for the voters only if they were silent, because the search waits for each one.
-            if (verdict == Verdict.Silent)
+            if (result == RoundResult.NoQuorum)
             {
                 change.VotersToAsk = null;
             }
         }
     }
 
-    // Runs one Paxos round with a new ballot: collects promises, then asks the voters to accept the next value. If the
-    // verdict is Granted, a value was chosen, or other voters must be asked.
-    private async Task<Verdict> RunRoundAsync(ChangeInProgress change)
+    // Runs one Paxos round with a new ballot: collects promises, then asks the voters to accept the next value.
+    private async Task<RoundResult> RunRoundAsync(ChangeInProgress change)
     {
         // Prepare: each voter promises to refuse lower ballots, and returns the value that it accepted last.
         VoterSet asked = change.VotersToAsk!;
@@ -125,7 +125,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.AfterChange)
         {
             change.VotersToAsk = newest.Voters;
-            return Verdict.Granted;
+            return RoundResult.VotersChanged;
         }
 
         // Apply the change to the value with the highest ballot, or to the first value if no voter has accepted one.
@@ -152,7 +152,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         // The value is chosen. A failure to write this process' own state is ignored, because a majority has the value.
         await calls.CallOwnOrNullAsync(voter => voter.RememberChosenVotersAsync(ballot, next));
         change.OnChosen(next);
-        return Verdict.Granted;
+        return RoundResult.Chosen;
     }
 
     // Sends the voters each other's write counts (how often each has written its state to disk) after a change. With
@@ -222,8 +222,8 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
     private static bool IsGranted(VoterSet voters, VoterReply[] replies) =>
         HasMajority(voters, replies) && replies.All(static reply => reply.IsGranted);
 
-    private static Verdict FailureOf(VoterSet voters, VoterReply[] replies) =>
-        HasMajority(voters, replies) ? Verdict.Refused : Verdict.Silent;
+    private static RoundResult FailureOf(VoterSet voters, VoterReply[] replies) =>
+        HasMajority(voters, replies) ? RoundResult.Preempted : RoundResult.NoQuorum;
 
     // True if a majority has accepted a value at the same ballot.
     private static bool IsChosen(VoterSet voters, VoterReply[] replies) =>

@@ -64,11 +64,11 @@ internal sealed class LimpDetector(MasterRegistryLog log, Func<RegistrySettings>
             return;
         }
 
-        // Without writes, one slow fsync would count in every round. During an allowance, a slow fsync is expected.
+        // Without writes, one slow fsync would count in every round. During a grace period, a slow fsync is expected.
         long sequence = masters.Min(static master => master.Last.Sequence);
         bool hasWrites = sequence > _lastSequence;
         _lastSequence = sequence;
-        if (hasWrites && !masters.Any(static master => master.Disk.IsInAllowance))
+        if (hasWrites && !masters.Any(static master => master.Disk.IsInGracePeriod))
         {
             _countedAt = now;
             foreach (PingReply master in masters)

@@ -121,7 +121,7 @@ internal sealed class MasterComparison(
         }
 
         // A large batch can cause a long garbage collection.
-        if (_primary.IsInAllowance || _secondary.IsInAllowance)
+        if (_primary.IsInGracePeriod || _secondary.IsInGracePeriod)
         {
             return timeouts.LongSilence;
         }
@@ -132,8 +132,8 @@ internal sealed class MasterComparison(
     private bool CannotDecide()
     {
         // A store that writes a large batch is slow without being sick.
-        bool hasAllowance = _primary.IsExcused || _secondary.IsExcused;
-        if (hasAllowance && IsAnswering(_primary) && IsAnswering(_secondary))
+        bool hasGracePeriod = _primary.IsExcused || _secondary.IsExcused;
+        if (hasGracePeriod && IsAnswering(_primary) && IsAnswering(_secondary))
         {
             return true;
         }
@@ -205,7 +205,7 @@ internal sealed class MasterComparison(
         master.AnsweredAt = _step;
         master.Silence = TimeSpan.Zero;
         master.FailedPlainPings = 0;
-        master.IsInAllowance = reply.Disk.IsInAllowance;
+        master.IsInGracePeriod = reply.Disk.IsInGracePeriod;
 
         // One fsync answers all pings that wait for it, and must count once.
         bool isCountedAlready = sentAt <= master.WroteAt;
@@ -236,9 +236,9 @@ internal sealed class MasterComparison(
 
         public bool HasRestarted { get; set; }
 
-        public bool IsInAllowance { get; set; }
+        public bool IsInGracePeriod { get; set; }
 
-        public bool IsExcused => IsInAllowance && !HasWritten;
+        public bool IsExcused => IsInGracePeriod && !HasWritten;
 
         public bool IsMissedByOther { get; set; }
 

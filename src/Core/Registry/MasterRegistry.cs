@@ -642,7 +642,7 @@ public sealed class MasterRegistry : IRegistry
                 _limps.OnPlainPing(reply.Id, Now - sentAt);
             }
 
-            bool hasHangingDisk = write && reply.Disk is { HasWritten: false, IsInAllowance: false };
+            bool hasHangingDisk = write && reply.Disk is { HasWritten: false, IsInGracePeriod: false };
             return hasHangingDisk ? null : reply;
         }
         catch (Exception e)

@@ -22,7 +22,7 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
             _lastReport is { } last && last.Epoch == view.Epoch && context.TimeSince(last.Timestamp) < last.Pause;
         if (views.IsNewest(view) && !isRecent)
         {
-            context.RunInBackground(ReportNowAsync(view, isAboutOwnDisk));
+            context.Supervise(ReportNowAsync(view, isAboutOwnDisk));
         }
     }
 

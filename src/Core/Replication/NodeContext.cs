@@ -87,7 +87,7 @@ internal sealed class NodeContext
     public CancellationToken Stopping => _stopping.Token;
 
     /// <summary>Node scheduler only.</summary>
-    public Allowance Allowance => field ??= new Allowance(Settings, Time);
+    public LargeBatchGracePeriod LargeBatchGracePeriod => field ??= new LargeBatchGracePeriod(Settings, Time);
 
     /// <summary>Node scheduler only.</summary>
     public SeenMembers SeenMembers => field ??= new SeenMembers(Transport);
@@ -119,14 +119,16 @@ internal sealed class NodeContext
     public TimeSpan TimeSince(long timestamp) => Time.GetElapsedTime(timestamp);
 
     /// <summary>Runs work on the node's scheduler. Thread-safe.</summary>
-    public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
+    public Task<T> InvokeAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
-    /// <summary>Runs an action on the node's scheduler. Thread-safe.</summary>
-    public Task RunOnSchedulerAsync(Action action) =>
-        OnSchedulerAsync(() =>
+    // Without this overload, an async lambda would become an async void Action.
+    public Task InvokeAsync(Func<Task> work) => NodeScheduler.StartAsync(Scheduler, work).Unwrap();
+
+    public Task InvokeAsync(Action action) =>
+        InvokeAsync(() =>
         {
             action();
-            return Task.FromResult(true);
+            return Task.CompletedTask;
         });
 
     /// <summary>Cancels <see cref="Stopping"/> and all calls to primaries.</summary>
@@ -250,7 +252,7 @@ internal sealed class NodeContext
     }
 
     /// <summary>Observes a background task. If the task fails while the node is running, the node stops.</summary>
-    public void RunInBackground(Task task)
+    public void Supervise(Task task)
     {
         if (!task.IsCompletedSuccessfully)
         {

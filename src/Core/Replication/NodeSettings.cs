@@ -124,9 +124,9 @@ public sealed record NodeSettings : IClusterSettings
     public IReadOnlyList<ReadOnlyMemory<byte>> ClusterKeys { get; init; } = [];
 
     /// <summary>
-    /// Returns the <em>allowance</em> of a batch: the additional time that a healthy store may need to append or to
+    /// Returns the <em>grace period</em> of a batch: the additional time that a healthy store may need to append or to
     /// apply it. That is one <see cref="ReplyTimeout"/> for each full 4 MiB, and one for each 16,384 entries.
     /// </summary>
-    internal TimeSpan AllowanceFor(Batch batch) =>
+    internal TimeSpan GracePeriodFor(Batch batch) =>
         ReplyTimeout * ((batch.CountBytes() >> 22) + (batch.Entries.Length >> 14));
 }

@@ -34,7 +34,7 @@ internal sealed class PrimaryCalls(NodeContext context)
         {
             _callsByPrimary.Remove(former.Id.Name);
             bool isLost = before?.Primary == former.Id && before.Epoch + 1 == view.Epoch;
-            context.RunInBackground(CancelCallsAsync(former.Cancellation, isLost ? TimeSpan.Zero : CancellationDelay));
+            context.Supervise(CancelCallsAsync(former.Cancellation, isLost ? TimeSpan.Zero : CancellationDelay));
         }
 
         _callsByPrimary.TryAdd(view.Primary.Name, new Calls(view.Primary, new CancellationTokenSource()));
@@ -49,7 +49,7 @@ internal sealed class PrimaryCalls(NodeContext context)
         if (_callsByPrimary.TryGetValue(primary, out Calls earlier))
         {
             _callsByPrimary[primary] = new Calls(earlier.Id, new CancellationTokenSource());
-            context.RunInBackground(CancelCallsAsync(earlier.Cancellation, CancellationDelay));
+            context.Supervise(CancelCallsAsync(earlier.Cancellation, CancellationDelay));
         }
     }
 

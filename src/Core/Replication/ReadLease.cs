@@ -94,7 +94,7 @@ internal sealed class ReadLease
 
         if (age >= Duration / 2 && Interlocked.Exchange(ref _isRenewing, 1) == 0)
         {
-            _context.RunInBackground(_context.OnSchedulerAsync(RenewAsync));
+            _context.Supervise(_context.InvokeAsync(RenewAsync));
         }
 
         return true;

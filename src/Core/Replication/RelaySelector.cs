@@ -32,7 +32,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
         if (!_isRunning)
         {
             _isRunning = true;
-            context.RunInBackground(RunAsync());
+            context.Supervise(RunAsync());
         }
     }
 

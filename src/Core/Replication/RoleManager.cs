@@ -226,7 +226,7 @@ internal sealed class RoleManager
         if (role == NodeRole.Learner)
         {
             Learner = new Learner(_context, this, view);
-            _context.RunInBackground(Learner.RunAsync());
+            _context.Supervise(Learner.RunAsync());
         }
         else if (role == NodeRole.Primary)
         {
@@ -234,7 +234,7 @@ internal sealed class RoleManager
         }
         else if (role == NodeRole.Cache)
         {
-            _context.RunInBackground(LostWrites.RunAsync(view));
+            _context.Supervise(LostWrites.RunAsync(view));
         }
 
         OnViewEntered?.Invoke();

@@ -98,7 +98,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         Newest = view;
         context.PrimaryCalls.OnView(known, view);
         _adopting = AdoptInStoreAsync(view);
-        context.RunInBackground(_adopting);
+        context.Supervise(_adopting);
     }
 
     /// <summary>Adopts a view and waits until this node acts in that view or a newer one.</summary>

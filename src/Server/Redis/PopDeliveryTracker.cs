@@ -11,9 +11,9 @@ namespace Diststore.Server.Redis;
 /// <summary>
 /// Finds out whether a client has <i>taken over</i> (is now responsible for) the elements of its blocking pops. First,
 /// its machine must acknowledge the replies. That the socket has taken them is not enough: a paused process wakes up,
-/// and writes to a client that has left. Second, the pop is <i>held</i> until a <see cref="HoldEnd"/>, and nothing may
-/// fail meanwhile. RQ and Celery record a job by further commands, and drop it if one of those fails. In doubt, a
-/// duplicate is better than a loss. Not thread-safe.
+/// and writes to a client that has left. Second, the pop's ack is <i>pending</i> until an <see cref="AckTrigger"/>, and
+/// nothing may fail meanwhile. RQ and Celery record a job by further commands, and drop it if one of those fails. In
+/// doubt, a duplicate is better than a loss. Not thread-safe.
 /// </summary>
 /// <param name="connection">The connection.</param>
 /// <param name="socket">Its socket.</param>
@@ -28,15 +28,15 @@ internal sealed class PopDeliveryTracker(
     StallMonitor stalls
 )
 {
-    private readonly Queue<Hold> _holds = new(); // of the replies that were sent, the oldest first
+    private readonly Queue<PendingAck> _pendingAcks = new(); // of the replies that were sent, the oldest first
     private TaskCompletionSource<bool>? _nextSendResult; // for the replies that are not being sent yet
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
     private long _inputs; // how often bytes have arrived
     private long? _lastPopAt; // when the last blocking command began, or sent its elements
     private long? _previousPopAt; // the same for the blocking command before it
 
-    // The event that ends a hold.
-    private enum HoldEnd
+    // The event at which a pending ack is decided: the pop is then acknowledged or requeued.
+    private enum AckTrigger
     {
         Time,
         NextPop,
@@ -59,9 +59,9 @@ internal sealed class PopDeliveryTracker(
     {
         if (_nextSendResult is not null)
         {
-            var hold = new Hold(_inputs, new(TaskCreationOptions.RunContinuationsAsynchronously));
-            _holds.Enqueue(hold);
-            _checking = CheckAsync(sending, hold, _nextSendResult, _checking);
+            var ack = new PendingAck(_inputs, new(TaskCreationOptions.RunContinuationsAsynchronously));
+            _pendingAcks.Enqueue(ack);
+            _checking = CheckAsync(sending, ack, _nextSendResult, _checking);
             _nextSendResult = null;
         }
     }
@@ -69,14 +69,16 @@ internal sealed class PopDeliveryTracker(
     /// <summary>Called when bytes arrive from the client.</summary>
     public void OnInput() => _inputs++;
 
-    /// <summary>Called when a blocking command begins. It ends the holds of the replies that it may follow.</summary>
+    /// <summary>
+    /// Called when a blocking command begins. It triggers the acks of the replies that it may follow.
+    /// </summary>
     public void OnBlockingCommand()
     {
         _previousPopAt = _lastPopAt;
         _lastPopAt = Time.GetTimestamp();
-        while (_holds.TryPeek(out Hold? hold) && hold.InputsBefore < _inputs)
+        while (_pendingAcks.TryPeek(out PendingAck? ack) && ack.InputsBefore < _inputs)
         {
-            _holds.Dequeue().End.SetResult(HoldEnd.NextPop);
+            _pendingAcks.Dequeue().Trigger.SetResult(AckTrigger.NextPop);
         }
     }
 
@@ -85,15 +87,15 @@ internal sealed class PopDeliveryTracker(
     public Task EndAsync(bool isClosedByServer)
     {
         _nextSendResult?.SetResult(false);
-        while (_holds.TryDequeue(out Hold? hold))
+        while (_pendingAcks.TryDequeue(out PendingAck? ack))
         {
-            hold.End.SetResult(isClosedByServer ? HoldEnd.ClosedByServer : HoldEnd.ClosedByClient);
+            ack.Trigger.SetResult(isClosedByServer ? AckTrigger.ClosedByServer : AckTrigger.ClosedByClient);
         }
 
         return _checking;
     }
 
-    private async Task CheckAsync(Task sending, Hold hold, TaskCompletionSource<bool> result, Task earlier)
+    private async Task CheckAsync(Task sending, PendingAck ack, TaskCompletionSource<bool> result, Task earlier)
     {
         long popAt = Time.GetTimestamp();
         long previousPopAt = _previousPopAt ?? popAt;
@@ -101,34 +103,37 @@ internal sealed class PopDeliveryTracker(
         ClientGroup group = session.Group;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync();
-        HoldEnd end = hasArrived ? await HoldAsync(hold.End.Task, group, popAt) : HoldEnd.NotArrived;
-        result.SetResult(!MustRequeue(end, group, popAt, previousPopAt));
+        AckTrigger trigger = hasArrived
+            ? await WaitForTriggerAsync(ack.Trigger.Task, group, popAt)
+            : AckTrigger.NotArrived;
+        result.SetResult(!MustRequeue(trigger, group, popAt, previousPopAt));
         await earlier;
     }
 
-    private async Task<HoldEnd> HoldAsync(Task<HoldEnd> end, ClientGroup group, long popAt)
+    private async Task<AckTrigger> WaitForTriggerAsync(Task<AckTrigger> trigger, ClientGroup group, long popAt)
     {
         CancellationToken stopping = session.Services.Pops.Stopping;
-        await end.WaitAsync(WaitTimes.PopHoldAtStop, Time).IgnoreFailure();
-        await end.WaitAsync(WaitTimes.PopHold - WaitTimes.PopHoldAtStop, Time, stopping).IgnoreFailure();
+        await trigger.WaitAsync(WaitTimes.AckDelayAtStop, Time).IgnoreFailure();
+        await trigger.WaitAsync(WaitTimes.AckDelay - WaitTimes.AckDelayAtStop, Time, stopping).IgnoreFailure();
 
         // Only the close shows that a worker gives up after OOM, and Celery first finishes its running tasks.
-        if (Affects(group.LastDrop, popAt) && !HasFailed(group, popAt))
+        if (Affects(group.LastForcedDisconnect, popAt) && !HasFailed(group, popAt))
         {
-            await end.WaitAsync(WaitTimes.PopHoldAfterDrop, Time, stopping).IgnoreFailure();
+            await trigger.WaitAsync(WaitTimes.AckDelayAfterForcedDisconnect, Time, stopping).IgnoreFailure();
         }
 
-        return end.IsCompleted ? await end : HoldEnd.Time;
+        return trigger.IsCompleted ? await trigger : AckTrigger.Time;
     }
 
-    private bool MustRequeue(HoldEnd end, ClientGroup group, long popAt, long previousPopAt) =>
-        end switch
+    private bool MustRequeue(AckTrigger trigger, ClientGroup group, long popAt, long previousPopAt) =>
+        trigger switch
         {
-            HoldEnd.NextPop => session.LastFailure.Age(Time) <= Time.GetElapsedTime(popAt),
-            HoldEnd.Time => HasFailed(group, popAt),
+            AckTrigger.NextPop => session.LastFailure.Age(Time) <= Time.GetElapsedTime(popAt),
+            AckTrigger.Time => HasFailed(group, popAt),
 
             // A busy worker notices a failure only after its previous job. It then closes without reading the reply.
-            HoldEnd.ClosedByClient => HasFailed(group, previousPopAt) || Affects(group.LastDrop, previousPopAt),
+            AckTrigger.ClosedByClient => HasFailed(group, previousPopAt)
+                || Affects(group.LastForcedDisconnect, previousPopAt),
             _ => true,
         };
 
@@ -169,6 +174,6 @@ internal sealed class PopDeliveryTracker(
         return false;
     }
 
-    // The hold of the replies of one send.
-    private sealed record Hold(long InputsBefore, TaskCompletionSource<HoldEnd> End);
+    // The ack for the replies of one send.
+    private sealed record PendingAck(long InputsBefore, TaskCompletionSource<AckTrigger> Trigger);
 }

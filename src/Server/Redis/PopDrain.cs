@@ -5,7 +5,7 @@ using Microsoft.Extensions.Hosting;
 namespace Diststore.Server.Redis;
 
 /// <summary>
-/// Keeps the ports of a stopping host open until its held pops are decided. A worker may need a new connection to
+/// Keeps the ports of a stopping host open until its pending acks are decided. A worker may need a new connection to
 /// record its job. If that were refused, the worker would exit, and its job would count as delivered.
 /// </summary>
 internal sealed class PopDrain(RedisServices services, IHostApplicationLifetime lifetime) : IHostedLifecycleService

@@ -22,7 +22,7 @@ internal enum CompletionPoint
 /// <summary>
 /// Group commit. One thread runs the operations in order, and writes one atomic RocksDB batch for each. Consecutive
 /// operations that need an fsync of the write-ahead log (WAL) share one fsync. The same thread then completes these
-/// operations, and may also run their callers' continuations (<see cref="NodeScheduler.LendThread"/>). So a single
+/// operations, and may also run their callers' continuations (<see cref="NodeScheduler.AllowInlining"/>). So a single
 /// write wakes only one thread.
 /// </summary>
 internal sealed class GroupCommitter : IDisposable
@@ -112,7 +112,7 @@ internal sealed class GroupCommitter : IDisposable
 
     private void Run()
     {
-        NodeScheduler.LendThread();
+        NodeScheduler.AllowInlining();
         while (Dequeue() is { } operation)
         {
             RunOperation(operation);

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests.Concurrency;
 
-/// <summary>A node runs one task at a time, also on the threads that are lent to it.</summary>
+/// <summary>A node runs one task at a time, also on the threads that inline its tasks.</summary>
 public sealed class NodeSchedulerTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
@@ -39,7 +39,7 @@ public sealed class NodeSchedulerTests
         var views = new ViewTracker(context, onActiveChanged: static _ => { });
 
         Assert.Throws<InvalidOperationException>(() => views.Adopt(view: null));
-        await context.RunOnSchedulerAsync(() => views.Adopt(view: null));
+        await context.InvokeAsync(() => views.Adopt(view: null));
     }
 
     [Fact]
@@ -108,13 +108,13 @@ public sealed class NodeSchedulerTests
     {
         var scheduler = new NodeScheduler();
         bool isStopped = false;
-        int lent = 0;
+        int inlined = 0;
         await OnOwnThreadAsync(() =>
             {
                 // the pool must be idle for a moment
                 for (
                     long began = Environment.TickCount64;
-                    lent == 0 && Environment.TickCount64 - began < Deadline.TotalMilliseconds;
+                    inlined == 0 && Environment.TickCount64 - began < Deadline.TotalMilliseconds;
 
                 )
                 {
@@ -124,7 +124,7 @@ public sealed class NodeSchedulerTests
                     {
                         while (!Volatile.Read(ref isStopped))
                         {
-                            lent += Environment.CurrentManagedThreadId == caller ? 1 : 0;
+                            inlined += Environment.CurrentManagedThreadId == caller ? 1 : 0;
                             await Task.Yield();
                         }
 
@@ -135,7 +135,7 @@ public sealed class NodeSchedulerTests
                 }
             })
             .WaitAsync(2 * Deadline);
-        Assert.InRange(lent, 1, 256);
+        Assert.InRange(inlined, 1, 256);
     }
 
     [Fact]

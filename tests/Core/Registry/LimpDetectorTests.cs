@@ -22,7 +22,7 @@ public sealed class LimpDetectorTests
     private TimeSpan _now;
     private long _sequence;
     private bool _hasWrites = true;
-    private MasterId? _inAllowance;
+    private MasterId? _inGracePeriod;
     private MasterId? _ineligible;
 
     public LimpDetectorTests()
@@ -69,9 +69,9 @@ public sealed class LimpDetectorTests
     }
 
     [Fact]
-    public void Rounds_with_an_allowance_do_not_count()
+    public void Rounds_with_a_grace_period_do_not_count()
     {
-        _inAllowance = B;
+        _inGracePeriod = B;
         Run(2 * Window, fsyncOfA: 400);
         Assert.Empty(_events);
     }
@@ -153,7 +153,7 @@ public sealed class LimpDetectorTests
         return new PingReply(node, _view, _view.Epoch, last, last, 0, true, null, _view.RoleOf(node))
         {
             IsEligible = node != _ineligible,
-            Disk = new DiskReport(HasWritten: false, node == _inAllowance, TimeSpan.FromMilliseconds(fsync)),
+            Disk = new DiskReport(HasWritten: false, node == _inGracePeriod, TimeSpan.FromMilliseconds(fsync)),
         };
     }
 }

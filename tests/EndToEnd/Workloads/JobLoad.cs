@@ -66,7 +66,8 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     }
 
     /// <summary>Waits until the primary has requeued each pop so far that lacks its ack.</summary>
-    public static Task WaitForRequeuesAsync() => Task.Delay(1.5 * DeferredTask.AckTime, TimeProvider.System); // a requeue that does not happen has no event
+    // A requeue that does not happen has no event.
+    public static Task WaitForRequeuesAsync() => Task.Delay(1.5 * DeferredTask.VisibilityTimeout, TimeProvider.System);
 
     /// <summary>Starts the workers and then the producer, and waits until a job has run.</summary>
     public async Task StartAsync(int workers = 1)

@@ -29,7 +29,7 @@ public sealed class UnackedPopTests
     private const int Dropped = 69; // event id of the log
 
     private static readonly TimeSpan Tick = WaitTimes.PopCheckPeriod;
-    private static readonly TimeSpan RestOfHold = WaitTimes.PopHold - WaitTimes.PopHoldAtStop;
+    private static readonly TimeSpan RestOfAckDelay = WaitTimes.AckDelay - WaitTimes.AckDelayAtStop;
 
     // Stands still. Otherwise the primary would requeue the pops of a slow test.
     private readonly TestTime _nodeTime = new() { HasSystemTimers = true };
@@ -142,7 +142,7 @@ public sealed class UnackedPopTests
     [Theory]
     [InlineData(1000, 12)]
     [InlineData(100_000, 1)]
-    public async Task A_whole_hold_rewrites_a_large_job_only_once(int bytes, int rewrites)
+    public async Task A_whole_ack_delay_rewrites_a_large_job_only_once(int bytes, int rewrites)
     {
         var time = new TestTime();
         await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: time);
@@ -151,7 +151,7 @@ public sealed class UnackedPopTests
         var scan = new HeaderScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
         HashSet<LogPosition> versions = [];
 
-        for (TimeSpan held = TimeSpan.Zero; held < WaitTimes.PopHold; held += WaitTimes.PopExtension)
+        for (TimeSpan waited = TimeSpan.Zero; waited < WaitTimes.AckDelay; waited += WaitTimes.PopExtension)
         {
             time.Advance(WaitTimes.PopExtension);
             Command[] extension = [new ExtendAckDeadline("0/a")];
@@ -269,13 +269,13 @@ public sealed class UnackedPopTests
                 break;
         }
 
-        // The process extends only the pops that it still holds. Its clock stops for good at the second extension.
+        // The process extends only the pops whose acks are pending. Its clock stops for good at the second extension.
         await WorkUntilAsync(server, time, () => writes.Extensions >= 2);
         await nodeTime.AdvanceUntilAsync(async () => await server.UnackedPopsAsync() is []);
         Assert.Contains("k", await server.KeysAsync());
 
-        // Otherwise the server's stop would wait for the hold. The store has no pop any more, and the close removes the
-        // session, so only this task shows that the process is done with the pop.
+        // Otherwise the server's stop would wait for the ack delay. The store has no pop any more, and the close
+        // removes the session, so only this task shows that the process is done with the pop.
         Task acks = Task.WhenAll(server.RedisServices.Sessions.Values.Select(static session => session.LastPopAck));
         popping.Dispose();
         await Eventually.TrueAsync(() =>
@@ -479,7 +479,7 @@ public sealed class UnackedPopTests
     [InlineData("is killed", "closes", "[a]")]
     [InlineData("lags", "works", "[]")]
     [InlineData("lags", "closes", "[a]")]
-    public async Task A_dropped_neighbor_returns_a_job_only_if_its_worker_closes(
+    public async Task A_disconnected_neighbor_returns_a_job_only_if_its_worker_closes(
         string neighbor,
         string worker,
         string left
@@ -505,9 +505,9 @@ public sealed class UnackedPopTests
         }
         else
         {
-            await WorkAsync(server, time, WaitTimes.PopHold);
-            await WorkUntilAsync(server, time, () => time.HasTimer(WaitTimes.PopHoldAfterDrop));
-            time.FireAll(WaitTimes.PopHoldAfterDrop);
+            await WorkAsync(server, time, WaitTimes.AckDelay);
+            await WorkUntilAsync(server, time, () => time.HasTimer(WaitTimes.AckDelayAfterForcedDisconnect));
+            time.FireAll(WaitTimes.AckDelayAfterForcedDisconnect);
         }
 
         await WaitUntilPopsResolvedAsync(server, time);
@@ -657,9 +657,9 @@ public sealed class UnackedPopTests
                     break;
                 case "work":
                     Idle(time, WaitTimes.PopLookBack);
-                    time.FireAll(WaitTimes.PopHoldAtStop);
-                    await Eventually.TrueAsync(() => time.HasTimer(RestOfHold));
-                    time.FireAll(RestOfHold);
+                    time.FireAll(WaitTimes.AckDelayAtStop);
+                    await Eventually.TrueAsync(() => time.HasTimer(RestOfAckDelay));
+                    time.FireAll(RestOfAckDelay);
                     await WaitUntilPopsResolvedAsync(server, time);
                     break;
                 case "disconnect":
@@ -918,7 +918,7 @@ public sealed class UnackedPopTests
 
     private static async Task WorkThroughHoldAsync(RedisTestServer server, TestTime time)
     {
-        await WorkAsync(server, time, WaitTimes.PopHold);
+        await WorkAsync(server, time, WaitTimes.AckDelay);
         await WorkUntilAsync(server, time, () => AreAllDecided(server));
     }
 
@@ -942,7 +942,7 @@ public sealed class UnackedPopTests
         ClientGroup group = server.RedisServices.Sessions.Values.First().Group;
         await client.WriteAsync(Wire.Encode("INCR waits"));
         await Eventually.TrueAsync(() => writes.HasWaitingWrite);
-        Idle(time, WaitTimes.Delayed);
+        Idle(time, WaitTimes.DisconnectCheckDelay);
         client.Dispose();
 
         // The write counts as abandoned only if it still waits when the server handles the close.
@@ -951,12 +951,12 @@ public sealed class UnackedPopTests
         await group.AbandonedWrites;
     }
 
-    // Waits until the client's machine has acknowledged the reply, and the node holds the pop.
+    // Waits until the client's machine has acknowledged the reply, and the pop's ack is pending.
     private static Task WaitUntilHeldAsync(TestTime time) =>
         Eventually.TrueAsync(() =>
         {
             time.FireAll(Tick);
-            return time.HasTimer(WaitTimes.PopHoldAtStop);
+            return time.HasTimer(WaitTimes.AckDelayAtStop);
         });
 
     private static Task WaitUntilPopsResolvedAsync(RedisTestServer server, TestTime time) =>

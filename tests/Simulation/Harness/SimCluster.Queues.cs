@@ -40,7 +40,7 @@ internal sealed partial class SimCluster
     private void CheckQueues()
     {
         AwaitTasks();
-        RunFor(DeferredTask.AckTime); // no jump of the clock shortens this
+        RunFor(DeferredTask.VisibilityTimeout); // no jump of the clock shortens this
         QueueClients.Check();
         foreach (SimNode master in Masters)
         {

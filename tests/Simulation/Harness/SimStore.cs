@@ -25,7 +25,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     private const double CacheMissRate = 0.25;
 
-    // A batch of this size needs most of its allowance.
+    // A batch of this size needs most of its grace period.
     private const int SlowBytes = 4 << 20;
     private const int MillisecondsForSlowBytes = 800;
 

@@ -121,7 +121,7 @@ internal sealed class SickMasters
         _pump.Require(!_cluster.Masters.Contains(_primary), "a node whose reads hang is a master again");
     }
 
-    // The disks are compared when the allowance has ended, and not before.
+    // The disks are compared when the grace period has ended, and not before.
     private void HungDiskInLargeBatch()
     {
         _secondary.Drive.Slowness = TimeSpan.MaxValue;
@@ -130,7 +130,7 @@ internal sealed class SickMasters
         AwaitRemoval(_secondary, 4 * Second);
     }
 
-    // The allowance of the remaining master lasts longer than its work.
+    // The grace period of the remaining master lasts longer than its work.
     private void FreezeAfterLargeBatch()
     {
         SendLargeBatch(megabytes: 13);
@@ -315,7 +315,7 @@ internal sealed class SickMasters
     private SimClient ClientAt(SimNode node) =>
         new(SimRedisClients.ServicesOn(node.Node!, node.Clock, _pump, SimRedisClients.UsualTimes));
 
-    // Its allowance is one second for each 4 MiB.
+    // Its grace period is one second for each 4 MiB.
     private void SendLargeBatch(int megabytes)
     {
         string[] sets = [.. Enumerable.Range(0, megabytes).Select(static i => $"SETRANGE large-{i} 1000000 x")];

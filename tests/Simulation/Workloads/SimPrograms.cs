@@ -22,7 +22,11 @@ internal sealed class SimPrograms(Pump pump)
     private const int LongReplyBytes = 6000;
 
     // The timeouts of the client that closes its connection. Only after the second one is its write dropped.
-    private static readonly TimeSpan[] ClientTimeouts = [0.4 * WaitTimes.Delayed, 1.2 * WaitTimes.Delayed];
+    private static readonly TimeSpan[] ClientTimeouts =
+    [
+        0.4 * WaitTimes.DisconnectCheckDelay,
+        1.2 * WaitTimes.DisconnectCheckDelay,
+    ];
 
     private readonly List<Publisher> _publishers = [];
     private readonly List<Subscriber> _subscribers = [];

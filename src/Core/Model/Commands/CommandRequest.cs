@@ -21,7 +21,7 @@ namespace Diststore.Core.Model.Commands;
 /// The <see cref="IdempotencyToken.Key"/> of each earlier request whose results the sender has received.
 /// </param>
 /// <param name="IsLarge">True for a large command, see <see cref="CommandLimits"/>. It is alone in its request.</param>
-/// <param name="TurnId">
+/// <param name="ReservationId">
 /// The random id of a connection whose transactions keep being aborted; otherwise null. If this request is aborted too,
 /// the primary may hold other writes back briefly, until the next request with this id arrives.
 /// </param>
@@ -34,7 +34,7 @@ public sealed record CommandRequest(
     [property: Id(3)] TimeSpan ExpectedCost = default,
     [property: Id(4)] string[]? Confirmed = null,
     [property: Id(5)] bool IsLarge = false,
-    [property: Id(6)] Guid? TurnId = null,
+    [property: Id(6)] Guid? ReservationId = null,
     [property: Id(7)] bool NeedsKeyReports = false
 ) : WriteRequest
 {

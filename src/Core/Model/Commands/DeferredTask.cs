@@ -9,7 +9,7 @@ namespace Diststore.Core.Model.Commands;
 public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State)
 {
     /// <summary>The time in which a pop must be acknowledged. See <see cref="TaskKind.RequeuePop"/>.</summary>
-    public static TimeSpan AckTime { get; } = TimeSpan.FromSeconds(10);
+    public static TimeSpan VisibilityTimeout { get; } = TimeSpan.FromSeconds(10);
 }
 
 /// <summary>

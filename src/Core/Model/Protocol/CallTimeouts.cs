@@ -14,7 +14,7 @@ public static class CallTimeouts
 
     /// <summary>
     /// The longest wait for the answer to a large command: above the highest time limit that can be set, plus all
-    /// allowances. A node that fails ends the wait earlier, see <see cref="ITransport.CallInChunksAsync"/>.
+    /// grace periods. A node that fails ends the wait earlier, see <see cref="ITransport.CallInChunksAsync"/>.
     /// </summary>
     public static readonly TimeSpan LargeCommand = TimeSpan.FromMinutes(5);
 }

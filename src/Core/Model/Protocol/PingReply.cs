@@ -128,13 +128,13 @@ public sealed record PingReply(
 /// True if the ping has asked for a write, and an fsync has ended since it arrived. A node that knows no view has
 /// nothing to write, and also says true. False behind a large batch, and while reads hang.
 /// </param>
-/// <param name="IsInAllowance">True while the store may be busy with a large batch.</param>
+/// <param name="IsInGracePeriod">True while the store may be busy with a large batch.</param>
 /// <param name="LastFsync">The duration of the last write that ended with an fsync.</param>
 /// <param name="Space">The free space, compared with the needs of the node's store.</param>
 [GenerateSerializer, Immutable, Alias("diststore.diskreport")]
 public sealed record DiskReport(
     [property: Id(0)] bool HasWritten = false,
-    [property: Id(1)] bool IsInAllowance = false,
+    [property: Id(1)] bool IsInGracePeriod = false,
     [property: Id(2)] TimeSpan LastFsync = default,
     [property: Id(3)] DiskSpace Space = DiskSpace.Enough
 );

@@ -137,8 +137,8 @@ public sealed record MasterView(
 }
 
 /// <summary>
-/// Reserves the role of a stopped master. The registry chooses no learner until that master is back or the grace period
-/// ends.
+/// Reserves the role of a stopped master. The registry chooses no learner until that master is back or the restart
+/// grace ends.
 /// </summary>
 /// <param name="Name">The master's name, for messages.</param>
 /// <param name="StoreId">The master's store.</param>

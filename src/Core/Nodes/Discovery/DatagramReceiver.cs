@@ -52,7 +52,7 @@ internal sealed class DatagramReceiver(
         }
 
         Task handled = handling.AsTask();
-        context.RunInBackground(handled);
+        context.Supervise(handled);
         handled.ContinueWith(
             static (_, state) => ((ActiveCount)state!).Decrement(),
             active,
@@ -63,7 +63,7 @@ internal sealed class DatagramReceiver(
     }
 
     private Task HandleOnSchedulerAsync(string sender, Datagram datagram) =>
-        context.RunOnSchedulerAsync(() =>
+        context.InvokeAsync(() =>
         {
             if (datagram.Type == DatagramType.Invalidation)
             {

@@ -37,7 +37,7 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
         if (_sending.IsCompleted)
         {
             _sending = SendAsync();
-            context.RunInBackground(_sending);
+            context.Supervise(_sending);
         }
     }
 

@@ -122,7 +122,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
             (string node, LocalReply? reply) = await ended;
             if (reply?.Entry is { } entry)
             {
-                calls.ForEach(context.RunInBackground);
+                calls.ForEach(context.Supervise);
                 return new LocalSearchResult(entry, Holder: node);
             }
 

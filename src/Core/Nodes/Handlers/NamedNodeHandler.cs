@@ -22,7 +22,7 @@ internal sealed class NamedNodeHandler(
     private readonly KeyLister _keyLister = new(context, roleManager, roleManager.LocalCache);
 
     public Task<Reply<Guid>> StartOwnBackupAsync() =>
-        context.OnSchedulerAsync(async () =>
+        context.InvokeAsync(async () =>
         {
             if (roleManager.Primary is { } primary)
             {
@@ -36,20 +36,20 @@ internal sealed class NamedNodeHandler(
             return reply.From(context.Name);
         });
 
-    public Task<BackupPart> ReadBackupAsync(Guid id) => context.OnSchedulerAsync(() => _backups.ReadAsync(id));
+    public Task<BackupPart> ReadBackupAsync(Guid id) => context.InvokeAsync(() => _backups.ReadAsync(id));
 
-    public Task<bool> EndBackupAsync(Guid id) => context.OnSchedulerAsync(() => Task.FromResult(_backups.End(id)));
+    public Task<bool> EndBackupAsync(Guid id) => context.InvokeAsync(() => Task.FromResult(_backups.End(id)));
 
     public Task<RoleResult> StepDownAsync() => roleChanges.StepDownAsync();
 
     public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        context.OnSchedulerAsync(() =>
+        context.InvokeAsync(() =>
             roleManager.LocalEntries.PutAsync(new Entry(key, value, contentType, LogPosition.Zero))
         );
 
     public async Task<WriteResult> DeleteLocalAsync(string key)
     {
-        bool wasDeleted = await context.OnSchedulerAsync(() => roleManager.LocalEntries.DeleteAsync(key));
+        bool wasDeleted = await context.InvokeAsync(() => roleManager.LocalEntries.DeleteAsync(key));
         return wasDeleted
             ? new WriteResult(WriteOutcome.Deleted, Version: default, context.Name)
             : new WriteResult(

@@ -17,34 +17,34 @@ internal sealed class PeerHandler(
     VersionReader versions
 ) : IPeer, IReplica
 {
-    public Task<PingReply> PingAsync(bool write) => context.OnSchedulerAsync(() => status.HandlePingAsync(write));
+    public Task<PingReply> PingAsync(bool write) => context.InvokeAsync(() => status.HandlePingAsync(write));
 
-    public Task AnnounceAsync(MasterView view) => context.RunOnSchedulerAsync(() => roleManager.Views.Adopt(view));
+    public Task AnnounceAsync(MasterView view) => context.InvokeAsync(() => roleManager.Views.Adopt(view));
 
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) =>
-        context.OnSchedulerAsync(() => fetches.HandleAsync(requests));
+        context.InvokeAsync(() => fetches.HandleAsync(requests));
 
     public Task<LocalReply> FetchLocalAsync(string key) =>
-        context.OnSchedulerAsync(async () => new LocalReply(await context.Store.ReadLocalOnlyAsync(key)));
+        context.InvokeAsync(async () => new LocalReply(await context.Store.ReadLocalOnlyAsync(key)));
 
     public async Task<MasterReply> ScrubAsync()
     {
-        await context.RunOnSchedulerAsync(roleManager.Scrubber.RequestPass);
+        await context.InvokeAsync(roleManager.Scrubber.RequestPass);
         return new MasterReply(Granted: true, View: null);
     }
 
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) =>
-        context.OnSchedulerAsync(() => versions.ReadAsync(wanted));
+        context.InvokeAsync(() => versions.ReadAsync(wanted));
 
     public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
-        context.OnSchedulerAsync(() => versions.ReadQuarantinedIndexAsync(after));
+        context.InvokeAsync(() => versions.ReadQuarantinedIndexAsync(after));
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) =>
-        context.OnSchedulerAsync(() => roleManager.Replication.ReplicateAsync(request));
+        context.InvokeAsync(() => roleManager.Replication.ReplicateAsync(request));
 
     public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) =>
-        context.OnSchedulerAsync(() => roleManager.Replication.ReconcileLogAsync(request));
+        context.InvokeAsync(() => roleManager.Replication.ReconcileLogAsync(request));
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) =>
-        context.OnSchedulerAsync(() => roleManager.Replication.ConfirmAsync(request));
+        context.InvokeAsync(() => roleManager.Replication.ConfirmAsync(request));
 }

@@ -76,7 +76,7 @@ internal sealed class PrimaryHandler(NodeContext context, RoleManager roleManage
     // A refusal has the newest known view, so that the caller finds the primary.
     private Task<T> HandleAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse)
     {
-        return context.IsOnScheduler ? HandleOrRefuseAsync() : context.OnSchedulerAsync(HandleOrRefuseAsync);
+        return context.IsOnScheduler ? HandleOrRefuseAsync() : context.InvokeAsync(HandleOrRefuseAsync);
 
         Task<T> HandleOrRefuseAsync() =>
             roleManager.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(roleManager.Views.Newest));

@@ -39,7 +39,7 @@ internal sealed class IsolationCheck(NodeContext context)
         }
         else if (!_isPinging)
         {
-            context.RunInBackground(PingAllAsync());
+            context.Supervise(PingAllAsync());
         }
     }
 

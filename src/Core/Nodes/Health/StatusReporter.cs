@@ -126,7 +126,7 @@ internal sealed class StatusReporter(
     public async Task<PingReply> HandlePingAsync(bool write)
     {
         bool hasWritten = write && await TryWriteAsync();
-        bool isInAllowance = context.Allowance.IsActive && !context.Disk.HasHangingReads;
+        bool isInGracePeriod = context.LargeBatchGracePeriod.IsActive && !context.Disk.HasHangingReads;
         IStore store = context.Store;
         StoreState state = store.State;
         IReadOnlyList<QuarantinedStore> quarantined = context.Quarantine.All;
@@ -162,7 +162,7 @@ internal sealed class StatusReporter(
         )
         {
             IsWarmPrimary = roleManager.Primary?.Age >= context.Settings.Timeouts.WarmUp,
-            Disk = new DiskReport(hasWritten, isInAllowance, context.Disk.LastFsync, store.RecentSpace),
+            Disk = new DiskReport(hasWritten, isInGracePeriod, context.Disk.LastFsync, store.RecentSpace),
             Details = new NodeDetails(
                 context.Settings.Url,
                 context.Settings.Version,
@@ -181,8 +181,8 @@ internal sealed class StatusReporter(
     // to a busy disk, and do not pile up at one that hangs.
     private async Task<bool> TryWriteAsync()
     {
-        bool wouldWaitBehindLargeBatch = context.Allowance.IsActive && context.Disk.Writes.Stall > TimeSpan.Zero;
-        if (wouldWaitBehindLargeBatch || context.Disk.HasHangingReads)
+        bool isBehindLargeBatch = context.LargeBatchGracePeriod.IsActive && context.Disk.Writes.Stall > TimeSpan.Zero;
+        if (isBehindLargeBatch || context.Disk.HasHangingReads)
         {
             return false;
         }
@@ -266,7 +266,7 @@ internal sealed class StatusReporter(
             warnings.Add("the disk of this node hangs in reads; check the disk");
         }
 
-        if (context.Disk.Writes.IsHanging && !context.Allowance.IsActive)
+        if (context.Disk.Writes.IsHanging && !context.LargeBatchGracePeriod.IsActive)
         {
             warnings.Add("the disk of this node hangs in writes; check the disk");
         }

@@ -39,9 +39,9 @@ internal sealed class BackupSessions(NodeContext context)
 
         // An open backup keeps the store from closing, so the backup must end when the node stops.
         session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
-        context.RunInBackground(WriteBackupToPipeAsync(session));
-        context.RunInBackground(EndWhenIdleAsync(session));
-        context.RunInBackground(EndWhenDiskFillsAsync(session));
+        context.Supervise(WriteBackupToPipeAsync(session));
+        context.Supervise(EndWhenIdleAsync(session));
+        context.Supervise(EndWhenDiskFillsAsync(session));
         return session.Id;
     }
 

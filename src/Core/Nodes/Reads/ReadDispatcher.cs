@@ -112,7 +112,7 @@ internal sealed class ReadDispatcher(
         // This node may hold an entry that is too old, or may not know whether the entry has expired. A poll of the
         // primary can resolve both.
         bool needsConfirmation = ToHit(found, WithoutAbsences) is null && HoldsPossiblyLiveEntry(found);
-        if (needsConfirmation && await context.OnSchedulerAsync(poller.RefreshAsync))
+        if (needsConfirmation && await context.InvokeAsync(poller.RefreshAsync))
         {
             found = await localLookup.FindAsync(key);
         }

@@ -88,13 +88,13 @@ internal sealed class PrimaryRole
         Handover = new Handover(context, State, _log, registry, Watchers);
         _evaluator = new BatchEvaluator(context, State, _log, OtherMaster, Broker, Handover);
         var eviction = new Eviction(context);
-        var roomSteps = new RoomSteps(context, State, WriteScheduler, _evaluator, _tasks, eviction);
+        var spaceReclaimer = new SpaceReclaimer(context, State, WriteScheduler, _evaluator, _tasks, eviction);
         _writes = new WriteLoop(
             context,
             State,
             _log,
             WriteScheduler,
-            roomSteps,
+            spaceReclaimer,
             _evaluator,
             OtherMaster,
             Verifier,
@@ -155,12 +155,12 @@ internal sealed class PrimaryRole
         // The view must be entered before the write loop starts, because entering makes the secondary the synchronous
         // replica. Otherwise the loop would commit the pending batches of earlier primaries without the secondary.
         Enter(State.View);
-        _context.RunInBackground(_writes.RunAsync());
-        _context.RunInBackground(_expiry.RunAsync());
-        _context.RunInBackground(IdempotencyExpiry.RunAsync());
+        _context.Supervise(_writes.RunAsync());
+        _context.Supervise(_expiry.RunAsync());
+        _context.Supervise(IdempotencyExpiry.RunAsync());
         foreach (TaskKind kind in Enum.GetValues<TaskKind>().Except([TaskKind.None]))
         {
-            _context.RunInBackground(_tasks.RunAsync(kind));
+            _context.Supervise(_tasks.RunAsync(kind));
         }
     }
 

@@ -33,8 +33,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         if (request.Batch is null)
         {
             Task applying = ApplyAsync(request.View, request.Commit, request.Digest);
-            context.RunInBackground(applying);
-            if (context.Allowance.IsActive)
+            context.Supervise(applying);
+            if (context.LargeBatchGracePeriod.IsActive)
             {
                 await applying; // the primary refuses writes until this reply, because they would wait here
             }
@@ -45,7 +45,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         // The store runs its operations in order. The append is started before ApplyAsync, so that the reply need not
         // wait until earlier batches are applied.
         Task<AppendResult> append = AppendAsync(request.View.Epoch, request.Batch);
-        context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
+        context.Supervise(ApplyAsync(request.View, request.Commit, request.Digest));
         AppendResult result;
         try
         {
@@ -165,16 +165,16 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     // The primary repeats a batch after each timeout. A repeat joins the append that is under way, for a limited time.
-    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its allowance.
+    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its grace period.
     private Task<AppendResult> AppendAsync(long epoch, Batch batch)
     {
         if (_lastAppend is { Result.IsCompleted: false } last && last.Epoch == epoch && last.Last == batch.Last)
         {
-            TimeSpan limit = 2 * (context.Settings.ReplyTimeout + context.Settings.AllowanceFor(batch));
+            TimeSpan limit = 2 * (context.Settings.ReplyTimeout + context.Settings.GracePeriodFor(batch));
             return last.Result.WaitAsync(limit, context.Time);
         }
 
-        context.Allowance.Begin(batch);
+        context.LargeBatchGracePeriod.Begin(batch);
         Task<AppendResult> result = context.Store.AppendAsync(epoch, batch).AsTask();
         _lastAppend = (epoch, batch.Last, result);
         return result;
@@ -215,7 +215,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         if (state.Applied.Sequence < commit.Sequence)
         {
             ImmutableList<Batch> pending = state.Pending;
-            pending.ForEach(context.Allowance.Begin);
+            pending.ForEach(context.LargeBatchGracePeriod.Begin);
             state = await context.Store.ApplyAsync(commit);
             foreach (Batch batch in pending)
             {

@@ -121,7 +121,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             context.Log.Differs(view.Primary.Name, ownDigest.Position);
             context.Events.Differs(view.Primary.Name);
             RequestPass();
-            context.RunInBackground(context.CallAsync(view.Primary.Name, static node => node.Peer.ScrubAsync()));
+            context.Supervise(context.CallAsync(view.Primary.Name, static node => node.Peer.ScrubAsync()));
         }
     }
 

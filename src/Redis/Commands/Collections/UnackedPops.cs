@@ -19,7 +19,7 @@ internal static class UnackedPops
 
     private const int MaxPopsPerFlushStep = 4096;
 
-    // An extension rewrites the elements. So a larger pop gets one extension that outlasts its whole hold.
+    // An extension rewrites the elements. So a larger pop gets one extension that outlasts its whole ack delay.
     private const int MaxSmallPopBytes = 16 << 10;
     private static readonly TimeSpan LargePopExtension = TimeSpan.FromSeconds(70);
 
@@ -60,17 +60,17 @@ internal static class UnackedPops
             taken++;
         }
 
-        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), DeferredTask.AckTime);
+        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), DeferredTask.VisibilityTimeout);
         return taken;
     }
 
     /// <summary>Evaluates an <see cref="ExtendAckDeadline"/>.</summary>
     public static void Extend(KeySpace keys, string id)
     {
-        bool hasTimeLeft = keys.Find(KeyOf(id))?.ExpiresAt > keys.Now + DeferredTask.AckTime;
+        bool hasTimeLeft = keys.Find(KeyOf(id))?.ExpiresAt > keys.Now + DeferredTask.VisibilityTimeout;
         if (!hasTimeLeft && keys.ValueOf(KeyOf(id)) is { } state)
         {
-            TimeSpan delay = state.Length > MaxSmallPopBytes ? LargePopExtension : DeferredTask.AckTime;
+            TimeSpan delay = state.Length > MaxSmallPopBytes ? LargePopExtension : DeferredTask.VisibilityTimeout;
             keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), delay);
         }
     }

@@ -16,7 +16,7 @@ internal sealed class ClientGroup
 
     /// <summary>
     /// The last failure that a client has seen: LOADING, UNKNOWN, a connection that this process has closed, or a
-    /// delayed command that the client has left. A <see cref="LastDrop"/> does not count.
+    /// delayed command that the client has left. A <see cref="LastForcedDisconnect"/> does not count.
     /// </summary>
     public LastOccurrence LastFailure { get; } = new();
 
@@ -24,7 +24,7 @@ internal sealed class ClientGroup
     /// The last command that was refused at a limit, as with OOM, or the last connection that was killed, or closed
     /// because it read too slowly. That happens in a healthy cluster too, and often concerns another program.
     /// </summary>
-    public LastOccurrence LastDrop { get; } = new();
+    public LastOccurrence LastForcedDisconnect { get; } = new();
 
     /// <summary>Completes when no write of a closed connection can take effect any more.</summary>
     public Task AbandonedWrites => _abandonedWrites;

@@ -34,8 +34,8 @@ internal sealed class ClientPipelines(
     IPipelineClient client
 ) : IWaitingClient
 {
-    /// <summary>After so many aborted transactions in a row, a connection asks the primary for a turn.</summary>
-    public const int AbortsBeforeTurn = 3;
+    /// <summary>After so many aborted transactions in a row, a connection asks the primary for a reservation.</summary>
+    public const int AbortsBeforeReservation = 3;
 
     // After a command that took longer at the primary, the client's next pipeline waits there behind the faster
     // clients.
@@ -46,7 +46,7 @@ internal sealed class ClientPipelines(
     private long _lastWriteBegan; // a timestamp; volatile
     private TimeSpan _writeCost;
     private int _abortsInARow;
-    private Guid? _turnId; // set while the transactions of this connection starve
+    private Guid? _reservationId; // set while the transactions of this connection starve
     private bool _isAbandoned; // interlocked
 
     /// <summary>The blocking command under way, or null. Its attempt ends with its timeout.</summary>
@@ -143,7 +143,7 @@ internal sealed class ClientPipelines(
             client.Group.AddAbandonedWrite(settled);
         }
 
-        if (waited >= WaitTimes.Delayed && !settled.IsCompleted)
+        if (waited >= WaitTimes.DisconnectCheckDelay && !settled.IsCompleted)
         {
             Abandon();
         }
@@ -179,13 +179,13 @@ internal sealed class ClientPipelines(
             }
         }
 
-        if (_abortsInARow < AbortsBeforeTurn)
+        if (_abortsInARow < AbortsBeforeReservation)
         {
-            _turnId = null;
+            _reservationId = null;
         }
         else
         {
-            _turnId ??= writes.NewTurnId();
+            _reservationId ??= writes.NewReservationId();
         }
     }
 
@@ -198,8 +198,9 @@ internal sealed class ClientPipelines(
             return PipelineOutcome.NotDone(wait);
         }
 
-        Guid? turnId = _turnId is not null && Array.Exists(pipeline, IsWatchedExec) ? _turnId : null;
-        return await writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge, turnId);
+        Guid? reservationId =
+            _reservationId is not null && Array.Exists(pipeline, IsWatchedExec) ? _reservationId : null;
+        return await writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge, reservationId);
     }
 
     // Completes when each write so far has taken effect, or never will.

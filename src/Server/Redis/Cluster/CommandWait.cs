@@ -82,7 +82,7 @@ internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client,
             }
 
             // The time of an outage must run while a call waits for a node that hangs.
-            if (Elapsed >= WaitTimes.Delayed)
+            if (Elapsed >= WaitTimes.DisconnectCheckDelay)
             {
                 _ = outages.ProbeAsync();
             }
@@ -111,7 +111,7 @@ internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client,
     }
 
     /// <summary>Returns true if the client has given up.</summary>
-    public bool HasClientGivenUp() => client?.HasGivenUp(isDelayed: Elapsed >= WaitTimes.Delayed) == true;
+    public bool HasClientGivenUp() => client?.HasGivenUp(isDelayed: Elapsed >= WaitTimes.DisconnectCheckDelay) == true;
 
     private async ValueTask<bool> BeginLateAttemptAsync()
     {
@@ -128,6 +128,6 @@ internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client,
         }
 
         // The client may have gone since the last check, and may already write on another connection.
-        return Elapsed < WaitTimes.Delayed || !HasClientGivenUp();
+        return Elapsed < WaitTimes.DisconnectCheckDelay || !HasClientGivenUp();
     }
 }

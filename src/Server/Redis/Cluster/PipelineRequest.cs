@@ -19,8 +19,8 @@ internal sealed class PipelineRequest : IWaitingClient
     /// <summary>True for a large command.</summary>
     public bool IsLarge { get; init; }
 
-    /// <inheritdoc cref="CommandRequest.TurnId"/>
-    public Guid? TurnId { get; init; }
+    /// <inheritdoc cref="CommandRequest.ReservationId"/>
+    public Guid? ReservationId { get; init; }
 
     /// <summary>
     /// If set, it is called when a client has given up, and the request waits on. A write must find out its outcome.
@@ -45,7 +45,7 @@ internal sealed class PipelineRequest : IWaitingClient
             maxValueBytes,
             ExpectedCost,
             IsLarge: IsLarge,
-            TurnId: TurnId,
+            ReservationId: ReservationId,
             NeedsKeyReports: needsKeyReports
         );
 

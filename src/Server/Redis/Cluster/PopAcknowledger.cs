@@ -14,7 +14,7 @@ internal sealed class PopAcknowledger
 {
     private const int MaxPerPipeline = 400; // so that the pipeline fits into a coalesced request
 
-    private static readonly TimeSpan MaxStopTime = WaitTimes.PopHoldAtStop + TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxStopTime = WaitTimes.AckDelayAtStop + TimeSpan.FromSeconds(1);
 
     private readonly ClusterCalls _cluster;
     private readonly WriteSender _sender;
@@ -44,8 +44,8 @@ internal sealed class PopAcknowledger
     public CancellationToken Stopping { get; }
 
     /// <summary>
-    /// Waits until the pops so far are decided, but not for much longer than their hold. Call it before the process
-    /// closes its connections. Otherwise each restart would hand out jobs twice.
+    /// Waits until the pops so far are decided, but not for much longer than their ack delay. Call it before the
+    /// process closes its connections. Otherwise each restart would hand out jobs twice.
     /// </summary>
     public async Task StopAsync()
     {

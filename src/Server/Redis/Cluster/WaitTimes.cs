@@ -26,7 +26,7 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// A command that has waited this long is <em>delayed</em>. It then ends if its client has gone. This is not zero,
     /// because some clients send commands and close at once, or close only their sending side.
     /// </summary>
-    public static readonly TimeSpan Delayed = TimeSpan.FromMilliseconds(500);
+    public static readonly TimeSpan DisconnectCheckDelay = TimeSpan.FromMilliseconds(500);
 
     /// <summary>
     /// A probe without an answer has failed after this time. <see cref="FailoverTimeout"/> is no less.
@@ -45,15 +45,18 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     public static readonly TimeSpan ScriptRepeat = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The hold of a blocking pop. Celery can leave a reply unread for half a minute, while it runs its timers.
+    /// The time for which a pop's ack stays pending. Celery can leave a reply unread for half a minute, while it runs
+    /// its timers.
     /// </summary>
-    public static readonly TimeSpan PopHold = TimeSpan.FromSeconds(60);
+    public static readonly TimeSpan AckDelay = TimeSpan.FromSeconds(60);
 
-    /// <summary>The further hold after a <see cref="ClientGroup.LastDrop"/>, in which a worker may close.</summary>
-    public static readonly TimeSpan PopHoldAfterDrop = TimeSpan.FromHours(1);
+    /// <summary>
+    /// The further delay after a <see cref="ClientGroup.LastForcedDisconnect"/>, in which a worker may close.
+    /// </summary>
+    public static readonly TimeSpan AckDelayAfterForcedDisconnect = TimeSpan.FromHours(1);
 
-    /// <summary>The hold in a process that stops. A longer one would repeat the running jobs at each upgrade.</summary>
-    public static readonly TimeSpan PopHoldAtStop = TimeSpan.FromSeconds(4);
+    /// <summary>The delay in a process that stops. A longer one would repeat running jobs at each upgrade.</summary>
+    public static readonly TimeSpan AckDelayAtStop = TimeSpan.FromSeconds(4);
 
     /// <summary>A failure this long before a pop still counts, because its client can notice it late.</summary>
     public static readonly TimeSpan PopLookBack = TimeSpan.FromSeconds(4);
@@ -61,8 +64,8 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// <summary>The period of the checks whether a pop's reply has arrived, and of the requests with acks.</summary>
     public static readonly TimeSpan PopCheckPeriod = TimeSpan.FromMilliseconds(25);
 
-    /// <summary>The deadline of a pop that is still held is postponed this often.</summary>
-    public static readonly TimeSpan PopExtension = DeferredTask.AckTime / 2;
+    /// <summary>The deadline of a pop whose ack is pending is postponed this often.</summary>
+    public static readonly TimeSpan PopExtension = DeferredTask.VisibilityTimeout / 2;
 
     /// <summary>
     /// The longest wait of a command for any reason. It outlasts a large command and the pause after it.

@@ -59,8 +59,8 @@ internal sealed class WriteSender
     /// <summary>Begins the wait of a write.</summary>
     public CommandWait BeginWrite(IWaitingClient? client) => new(Outages, client, Time.GetTimestamp());
 
-    /// <summary>Returns a new <see cref="CommandRequest.TurnId"/>.</summary>
-    public Guid NewTurnId() => RandomIds.Create(_random);
+    /// <summary>Returns a new <see cref="CommandRequest.ReservationId"/>.</summary>
+    public Guid NewReservationId() => RandomIds.Create(_random);
 
     /// <summary>Sends a pipeline that begins with a write, until it has a result or its wait ends.</summary>
     /// <param name="pipeline">At least one command.</param>
@@ -72,13 +72,15 @@ internal sealed class WriteSender
     /// <param name="isLarge">
     /// True for a large command. While another one runs, the outcome is empty, and the caller sends it again.
     /// </param>
-    /// <param name="turnId">See <see cref="CommandRequest.TurnId"/>. With an id, the pipeline is sent alone.</param>
+    /// <param name="reservationId">
+    /// See <see cref="CommandRequest.ReservationId"/>. With an id, the pipeline is sent alone.
+    /// </param>
     public async Task<PipelineOutcome> SendAsync(
         Command[] pipeline,
         CommandWait wait,
         TimeSpan expectedCost = default,
         bool isLarge = false,
-        Guid? turnId = null
+        Guid? reservationId = null
     )
     {
         int lostPrimaries = 0;
@@ -92,13 +94,13 @@ internal sealed class WriteSender
 
             int index = 0;
             RequestOutcome outcome;
-            if (isLarge || expectedCost > TimeSpan.Zero || turnId is not null)
+            if (isLarge || expectedCost > TimeSpan.Zero || reservationId is not null)
             {
                 var alone = new PipelineRequest(pipeline, wait)
                 {
                     ExpectedCost = expectedCost,
                     IsLarge = isLarge,
-                    TurnId = turnId,
+                    ReservationId = reservationId,
                 };
                 outcome = await SendRequestAsync(alone);
             }

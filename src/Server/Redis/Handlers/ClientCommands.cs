@@ -118,7 +118,7 @@ internal static class ClientCommands
             }
             else
             {
-                other.Drop();
+                other.ForceDisconnect();
             }
         }
 

@@ -25,7 +25,8 @@ internal sealed partial class FlushCommand(Session session, int? database)
 
     private ClusterCalls Cluster => session.Services.Cluster;
 
-    private bool IsAbandoned => Cluster.Time.GetElapsedTime(_began) >= WaitTimes.Delayed && session.HasLeft();
+    private bool IsAbandoned =>
+        Cluster.Time.GetElapsedTime(_began) >= WaitTimes.DisconnectCheckDelay && session.HasLeft();
 
     /// <summary>Writes the reply, or throws <see cref="CommandException"/>.</summary>
     public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)

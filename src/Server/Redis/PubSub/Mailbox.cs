@@ -25,10 +25,16 @@ internal sealed record Push(byte[] Header, byte[] Tail, long Position, long Even
 /// <param name="allowedPrefix">The prefix of the client's access token.</param>
 /// <param name="group">The client's group.</param>
 /// <param name="disconnect">Closes the connection soon, because it would miss a push.</param>
-/// <param name="drop">Closes the connection soon, because it reads too slowly.</param>
-internal sealed class Mailbox(long id, string allowedPrefix, ClientGroup group, Action disconnect, Action drop)
+/// <param name="forceDisconnect">Closes the connection soon, because it reads too slowly.</param>
+internal sealed class Mailbox(
+    long id,
+    string allowedPrefix,
+    ClientGroup group,
+    Action disconnect,
+    Action forceDisconnect
+)
 {
-    /// <summary>If the waiting pushes have this many bytes on the wire, the next one drops the client.</summary>
+    /// <summary>If the waiting pushes have this many bytes on the wire, the next one disconnects the client.</summary>
     public const int MaxLagBytes = 16 << 20;
 
     private const int MaxIdleCapacity = 256; // an empty queue shrinks to this many slots
@@ -163,7 +169,7 @@ internal sealed class Mailbox(long id, string allowedPrefix, ClientGroup group, 
     public void CloseForLag()
     {
         Discard();
-        drop();
+        forceDisconnect();
     }
 
     /// <summary>Drops all pushes, and refuses further ones.</summary>

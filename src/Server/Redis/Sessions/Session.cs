@@ -13,7 +13,7 @@ internal sealed class Session : IPipelineClient
 {
     private readonly Dictionary<string, LogPosition> _watched = [];
     private int _watchedBytes;
-    private volatile bool _isDropped;
+    private volatile bool _isDisconnectForced;
 
     // Guards the opening and the end of the mailbox, because a client that redirects opens it from its own thread.
     private readonly Lock _mailboxLock = new();
@@ -61,7 +61,7 @@ internal sealed class Session : IPipelineClient
 
     public ClientGroup Group { get; private set; }
 
-    /// <summary>The last failure or drop of this connection.</summary>
+    /// <summary>The last failure or forced disconnect of this connection.</summary>
     public LastOccurrence LastFailure { get; } = new();
 
     public SessionSettings Settings { get; set; } = new();
@@ -146,7 +146,9 @@ internal sealed class Session : IPipelineClient
         Group.LastFailure.Record(Services.Cluster.Time);
     }
 
-    /// <summary>Records an error reply as a <see cref="ClientGroup.LastDrop"/>, if a limit is its cause.</summary>
+    /// <summary>
+    /// Records an error reply as a <see cref="ClientGroup.LastForcedDisconnect"/>, if a limit is its cause.
+    /// </summary>
     public void OnError(string text)
     {
         // The error of a transaction or a script has OOM in the middle of its text.
@@ -154,7 +156,7 @@ internal sealed class Session : IPipelineClient
             text.StartsWith("OOM ", StringComparison.Ordinal) || text.Contains(" OOM ", StringComparison.Ordinal);
         if (isOutOfMemory || text == Failure.MaxClients)
         {
-            Group.LastDrop.Record(Services.Cluster.Time);
+            Group.LastForcedDisconnect.Record(Services.Cluster.Time);
         }
     }
 
@@ -162,7 +164,7 @@ internal sealed class Session : IPipelineClient
     public void Disconnect()
     {
         // This comes first, because Celery closes its other connections as soon as it has lost one.
-        if (!_isDropped)
+        if (!_isDisconnectForced)
         {
             OnFailure();
         }
@@ -170,10 +172,10 @@ internal sealed class Session : IPipelineClient
         Peer.Disconnect();
     }
 
-    /// <summary>Closes the connection soon, as a <see cref="ClientGroup.LastDrop"/>. Thread-safe.</summary>
-    public void Drop()
+    /// <summary>Closes the connection soon, as a <see cref="ClientGroup.LastForcedDisconnect"/>. Thread-safe.</summary>
+    public void ForceDisconnect()
     {
-        _isDropped = true;
+        _isDisconnectForced = true;
         OnAborted();
         Peer.Disconnect();
     }
@@ -182,7 +184,7 @@ internal sealed class Session : IPipelineClient
     public void OnAborted()
     {
         // The limits for all clients abort a listener that does not read. A gap goes through Disconnect instead.
-        LastOccurrence ofGroup = _isDropped || IsListening ? Group.LastDrop : Group.LastFailure;
+        LastOccurrence ofGroup = _isDisconnectForced || IsListening ? Group.LastForcedDisconnect : Group.LastFailure;
         LastFailure.Record(Services.Cluster.Time);
         ofGroup.Record(Services.Cluster.Time);
     }
@@ -230,7 +232,7 @@ internal sealed class Session : IPipelineClient
         {
             if (Mailbox is null)
             {
-                Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect, Drop);
+                Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect, ForceDisconnect);
                 Services.Pushes.Add(Mailbox);
             }
 
@@ -264,7 +266,7 @@ internal sealed class Session : IPipelineClient
         lock (_mailboxLock)
         {
             StopListening();
-            Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect, Drop);
+            Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect, ForceDisconnect);
             Services.Monitors.Add(Mailbox);
             IsMonitor = true;
         }

@@ -167,7 +167,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
         _firstMayEnd.SetResult();
         await isSent.Task.WaitAsync(Eventually.Timeout);
 
-        _time.Advance(WaitTimes.Delayed);
+        _time.Advance(WaitTimes.DisconnectCheckDelay);
         lostReply.SetResult(SlowStore.Unknown);
         string[] replies = await Task.WhenAll(pipelines);
 

@@ -162,7 +162,7 @@ public sealed class WaitingTests : IAsyncLifetime
         Task<string[]> replies = client.SendAsync("INCR k", "WATCH k", "MULTI", "INCR k", "EXEC");
         await Eventually.TrueAsync(() => _attempts > 2);
 
-        _time.Advance(WaitTimes.Delayed);
+        _time.Advance(WaitTimes.DisconnectCheckDelay);
         await Eventually.TrueAsync(() => Writes.Reason is not null);
         _time.Advance(FailoverTimeout);
 
@@ -187,7 +187,7 @@ public sealed class WaitingTests : IAsyncLifetime
             await Eventually.TrueAsync(() => _attempts > 2);
         }
 
-        _time.Advance(WaitTimes.Delayed);
+        _time.Advance(WaitTimes.DisconnectCheckDelay);
 
         await cancelled.Task.WaitAsync(Eventually.Timeout);
     }
@@ -213,7 +213,7 @@ public sealed class WaitingTests : IAsyncLifetime
         socket.Client.Shutdown(SocketShutdown.Send);
         await Eventually.TrueAsync(waiting.HasLeft);
         Assert.True(laterCommands == 0 || !waiting.Peer.Gone.IsCancellationRequested);
-        _time.Advance(WaitTimes.Delayed);
+        _time.Advance(WaitTimes.DisconnectCheckDelay);
         _store.WriteRefusal = null;
 
         await Eventually.TrueAsync(() => !_server.RedisServices.Sessions.ContainsKey(waiting.Id));
@@ -233,7 +233,7 @@ public sealed class WaitingTests : IAsyncLifetime
         {
             await old.WriteAsync(Wire.Encode("SET k old"));
             await Eventually.TrueAsync(() => late is not null);
-            _time.Advance(WaitTimes.Delayed);
+            _time.Advance(WaitTimes.DisconnectCheckDelay);
         }
 
         await Eventually.TrueAsync(() => !group.AbandonedWrites.IsCompleted);

@@ -43,9 +43,12 @@ internal sealed class RequeueClock(NodeContext context, LargeWriteSlot largeWrit
             _checkpoints.Enqueue((_acceptingTime, now));
         }
 
-        while (_checkpoints.TryPeek(out var oldest) && _acceptingTime - oldest.AcceptingTime >= DeferredTask.AckTime)
+        while (
+            _checkpoints.TryPeek(out var oldest)
+            && _acceptingTime - oldest.AcceptingTime >= DeferredTask.VisibilityTimeout
+        )
         {
-            _dueThrough = _checkpoints.Dequeue().Now + DeferredTask.AckTime;
+            _dueThrough = _checkpoints.Dequeue().Now + DeferredTask.VisibilityTimeout;
         }
 
         return _dueThrough > now ? now : _dueThrough;

@@ -22,7 +22,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     private static readonly TimeSpan LowDiskPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly AsyncCondition _changed = new();
-    private TimeSpan _lastAllowance; // that of the last batch that was sent
+    private TimeSpan _lastGracePeriod; // that of the last batch that was sent
 
     public MasterId Peer => peer;
 
@@ -50,7 +50,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     public void StartAt(long sequence)
     {
         AcknowledgedSequence = sequence;
-        context.RunInBackground(RunAsync());
+        context.Supervise(RunAsync());
     }
 
     /// <summary>Makes the link check for a new batch, and for a new committed position.</summary>
@@ -94,13 +94,13 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         StoreState state = context.State;
         var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
-        TimeSpan allowance = NextAllowance(batch);
+        TimeSpan gracePeriod = NextGracePeriod(batch);
         ReplicateReply? reply = await LogCalls.CallAsync(
             node =>
-                allowance > TimeSpan.Zero
+                gracePeriod > TimeSpan.Zero
                     ? context.Transport.CallInChunksAsync<ReplicateReply>(node, request)
                     : node.Replica.ReplicateAsync(request),
-            allowance
+            gracePeriod
         );
         if (!owner.IsCurrent(this))
         {
@@ -128,15 +128,15 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     }
 
     // Before the other master persists a batch, it may still have to apply the previous one.
-    private TimeSpan NextAllowance(Batch? batch)
+    private TimeSpan NextGracePeriod(Batch? batch)
     {
-        TimeSpan forPrevious = _lastAllowance;
+        TimeSpan forPrevious = _lastGracePeriod;
         if (batch is null)
         {
             return forPrevious;
         }
 
-        _lastAllowance = context.Settings.AllowanceFor(batch);
-        return forPrevious + _lastAllowance;
+        _lastGracePeriod = context.Settings.GracePeriodFor(batch);
+        return forPrevious + _lastGracePeriod;
     }
 }

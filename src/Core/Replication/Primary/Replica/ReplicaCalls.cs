@@ -27,8 +27,8 @@ internal sealed class ReplicaCalls(
     /// <summary>True if the last call got no reply.</summary>
     public bool IsSilent { get; private set; }
 
-    /// <summary>Returns the reply, or null if none came within the reply timeout and the allowance.</summary>
-    public async Task<T?> CallAsync<T>(Func<NodeApi, Task<T>> call, TimeSpan allowance = default)
+    /// <summary>Returns the reply, or null if none came within the reply timeout and the grace period.</summary>
+    public async Task<T?> CallAsync<T>(Func<NodeApi, Task<T>> call, TimeSpan gracePeriod = default)
         where T : class
     {
         string peer = view.Other!.Name;
@@ -36,7 +36,7 @@ internal sealed class ReplicaCalls(
         try
         {
             Task<T> sent = reporter.ReportIfLateAsync(view, call(context.Transport.Node(peer)));
-            T reply = await sent.WaitAsync(context.Settings.ReplyTimeout + allowance, context.Time, viewEnded);
+            T reply = await sent.WaitAsync(context.Settings.ReplyTimeout + gracePeriod, context.Time, viewEnded);
             _replies++;
             _haveBothWritten = false;
             IsSilent = false;
@@ -68,7 +68,7 @@ internal sealed class ReplicaCalls(
         }
         else
         {
-            context.RunInBackground(CompareAsync());
+            context.Supervise(CompareAsync());
         }
     }
 

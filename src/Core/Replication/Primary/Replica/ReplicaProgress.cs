@@ -126,7 +126,7 @@ internal sealed class ReplicaProgress(
             readSource.StartAgingData();
             _link = new PeerLink(context, view, other, log, this);
             TransitionTo(ReplicaState.InSync);
-            context.RunInBackground(ReconcileLogAsync(_link, view));
+            context.Supervise(ReconcileLogAsync(_link, view));
         }
 
         // Otherwise strong reads would go on waiting for a master that this view has removed.
@@ -339,7 +339,7 @@ internal sealed class ReplicaProgress(
                 _dropReason = State == ReplicaState.InSync ? reason : null;
                 TransitionTo(ReplicaState.Dropping);
                 context.Log.Dropping(link.Peer, reason);
-                context.RunInBackground(DropAsync(View));
+                context.Supervise(DropAsync(View));
                 break;
             default: // the other master is being dropped already
                 break;
@@ -437,7 +437,7 @@ internal sealed class ReplicaProgress(
         {
             TransitionTo(ReplicaState.Admitting);
             context.Log.Admitting(_link.Peer, _admissionSequence);
-            context.RunInBackground(AdmitAsync(View, _link.Peer));
+            context.Supervise(AdmitAsync(View, _link.Peer));
         }
     }
 

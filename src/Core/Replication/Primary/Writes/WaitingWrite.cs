@@ -26,8 +26,8 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
     /// <summary>True for a large command.</summary>
     public bool IsLarge => request is CommandRequest { IsLarge: true };
 
-    /// <inheritdoc cref="CommandRequest.TurnId"/>
-    public Guid? TurnId => (request as CommandRequest)?.TurnId;
+    /// <inheritdoc cref="CommandRequest.ReservationId"/>
+    public Guid? ReservationId => (request as CommandRequest)?.ReservationId;
 
     public Task<WriteReply> Reply => _reply.Task;
 

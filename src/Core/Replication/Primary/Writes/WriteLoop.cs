@@ -24,7 +24,7 @@ internal sealed class WriteLoop(
     PrimaryState primary,
     LogTail log,
     WriteScheduler writeScheduler,
-    RoomSteps roomSteps,
+    SpaceReclaimer spaceReclaimer,
     BatchEvaluator evaluator,
     ReplicaProgress otherMaster,
     PrimaryVerifier verifier,
@@ -41,7 +41,7 @@ internal sealed class WriteLoop(
     public bool IsStalled =>
         _inFlight is { } batch
         && context.TimeSince(batch.BeganAt) > context.Settings.StallLimit
-        && !context.Allowance.IsActive;
+        && !context.LargeBatchGracePeriod.IsActive;
 
     /// <summary>
     /// Runs until the role ends. First commits the batches that this store holds from earlier primaries.
@@ -64,7 +64,7 @@ internal sealed class WriteLoop(
         _inFlight = null;
         await evaluator.StartAsync();
         onReady();
-        while (await writeScheduler.NextAsync(roomSteps) is { } writes)
+        while (await writeScheduler.NextAsync(spaceReclaimer) is { } writes)
         {
             await WriteBatchAsync(writes);
         }
@@ -165,13 +165,13 @@ internal sealed class WriteLoop(
         {
             // By accepting a batch, the other master confirms that this node is still the primary. Without a batch, it
             // must be asked separately.
-            context.RunInBackground(VerifyAndAnswerAsync(writes));
+            context.Supervise(VerifyAndAnswerAsync(writes));
             return null;
         }
 
         _inFlight = new InFlightBatch(writes, context.Timestamp, BatchTrace.Start(context, writes));
         log.Add(batch);
-        context.Allowance.Begin(batch);
+        context.LargeBatchGracePeriod.Begin(batch);
         context.Instruments.BatchOrdered();
         Task<AppendResult> appending = context.Store.AppendAsync(primary.View.Epoch, batch).AsTask();
         otherMaster.Wake(); // both masters persist the batch at the same time
@@ -213,7 +213,7 @@ internal sealed class WriteLoop(
             return;
         }
 
-        context.Allowance.Begin(batch);
+        context.LargeBatchGracePeriod.Begin(batch);
         StoreState state = await context.Store.ApplyAsync(batch.Last);
         if (state.Applied.Sequence < batch.Last.Sequence)
         {

@@ -29,7 +29,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
     private readonly CommitDelay _delay = new(context.Time);
-    private readonly TransactionTurn _turn = new(context.Time);
+    private readonly StarvationGuard _starvationGuard = new(context.Time);
     private List<WaitingWrite> _taken = []; // the last batch from the queue
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
@@ -95,9 +95,9 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         {
             Large.Write = write;
         }
-        else if (_turn.IsFor(write) && !write.IsSlow)
+        else if (_starvationGuard.IsFor(write) && !write.IsSlow)
         {
-            _turn.End();
+            _starvationGuard.End();
             _queue.PutFirst(write);
         }
         else if (!_queue.TryAdd(write))
@@ -117,14 +117,14 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     /// <summary>
     /// Waits for the next writes. Returns null when the role has ended. The loop must be done with the previous ones.
     /// </summary>
-    public async ValueTask<List<WaitingWrite>?> NextAsync(RoomSteps roomSteps)
+    public async ValueTask<List<WaitingWrite>?> NextAsync(SpaceReclaimer spaceReclaimer)
     {
         Large.ReleaseIfBegun();
 
         // Otherwise a client whose requests fill their batches could go before the same writes again and again.
-        if (!_queue.HasPutBack && _turn.TryBegin(_taken))
+        if (!_queue.HasPutBack && _starvationGuard.TryBegin(_taken))
         {
-            await WaitForEndOfTurnAsync();
+            await WaitForEndOfReservationAsync();
         }
 
         if (_taken.Exists(static write => write.Evaluation is { IsOverLimit: true }))
@@ -135,7 +135,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         _taken = [];
         while (_taken.Count == 0)
         {
-            if (await roomSteps.NextAsync() is { } step)
+            if (await spaceReclaimer.NextAsync() is { } step)
             {
                 return [step];
             }
@@ -213,7 +213,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         if (!_queue.IsEmpty && _readingAhead.IsCompleted)
         {
             _readingAhead = context.Store.ReadHeadersAsync(_queue.PeekKeys()).AsTask();
-            context.RunInBackground(_readingAhead);
+            context.Supervise(_readingAhead);
         }
     }
 
@@ -221,15 +221,15 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     public IEnumerable<WaitingWrite> TakeAll() =>
         Large.Write is { } large ? [.. _queue.TakeAll(), large] : _queue.TakeAll();
 
-    private async Task WaitForEndOfTurnAsync()
+    private async Task WaitForEndOfReservationAsync()
     {
         bool isWoken = true;
         while (isWoken && !primary.HasEnded)
         {
-            isWoken = await _changed.WaitAsync(_turn.Remaining, context.Time, context.Stopping);
+            isWoken = await _changed.WaitAsync(_starvationGuard.Remaining, context.Time, context.Stopping);
         }
 
-        _turn.End();
+        _starvationGuard.End();
     }
 
     // Once begun, a large write is not cancelled. Otherwise a client with a short timeout would never get it done.

@@ -8,10 +8,10 @@ using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests.Failovers;
 
-/// <summary>Jobs whose pops a gateway still holds are neither lost, nor repeated without a cause.</summary>
+/// <summary>Jobs whose acks are pending at a gateway are neither lost, nor repeated without a cause.</summary>
 [Trait("Category", "nightly")]
 [Trait("Part", "jobs")]
-public sealed class HeldJobTests(ITestOutputHelper output) : IAsyncLifetime
+public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int Workers = 6;
     private const int Kills = 10;

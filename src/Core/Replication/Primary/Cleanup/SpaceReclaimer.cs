@@ -11,7 +11,7 @@ namespace Diststore.Core.Replication.Primary.Cleanup;
 /// Makes room between two batches of clients: deletes the B+tree pages of deleted collections, and evicts keys. These
 /// steps do not wait in the queue, where fast writers would outrun them. Node scheduler only.
 /// </summary>
-internal sealed class RoomSteps(
+internal sealed class SpaceReclaimer(
     NodeContext context,
     PrimaryState primary,
     WriteScheduler writeScheduler,

@@ -6,8 +6,10 @@ using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis.Cluster;
 
-/// <summary>A transaction that keeps being aborted gets a turn at the primary. The node's clock stands still.</summary>
-public sealed class TurnTests : IAsyncLifetime
+/// <summary>
+/// A transaction that keeps being aborted gets a reservation at the primary. The node's clock stands still.
+/// </summary>
+public sealed class StarvationGuardTests : IAsyncLifetime
 {
     private readonly TestTime _time = new();
     private RedisTestServer _server = null!;
@@ -17,7 +19,7 @@ public sealed class TurnTests : IAsyncLifetime
     {
         _server = await RedisTestServer.StartAsync(portTime: TimeProvider.System, nodeTime: _time);
         _watcher = await _server.ConnectAsync();
-        for (int i = 0; i <= ClientPipelines.AbortsBeforeTurn; i++)
+        for (int i = 0; i <= ClientPipelines.AbortsBeforeReservation; i++)
         {
             await AbortAsync();
         }
@@ -30,7 +32,7 @@ public sealed class TurnTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_starved_transaction_goes_before_the_writes_that_arrive_in_its_turn()
+    public async Task A_starved_transaction_goes_before_the_writes_that_arrive_in_its_reservation()
     {
         await _watcher.AskAsync("WATCH k");
         Task rival = _server.RunElsewhereAsync("APPEND k -rival");
@@ -40,30 +42,30 @@ public sealed class TurnTests : IAsyncLifetime
         await rival.WaitAsync(Eventually.Timeout);
         Assert.Equal("watcher-rival", await _watcher.AskAsync("GET k"));
 
-        // The success has reset the count. A turn would hold up the rival of the second transaction.
+        // The success has reset the count. A reservation would hold up the rival of the second transaction.
         await AbortAsync();
         await AbortAsync();
     }
 
     [Fact]
-    public async Task A_turn_runs_out_and_the_next_one_begins_only_after_nine_times_its_length()
+    public async Task A_reservation_runs_out_and_the_next_one_begins_only_after_nine_times_its_length()
     {
-        await _time.FireAsync(TransactionTurn.MaxLength);
+        await _time.FireAsync(StarvationGuard.MaxLength);
         await AbortAsync();
-        _time.Advance(8 * TransactionTurn.MaxLength);
+        _time.Advance(8 * StarvationGuard.MaxLength);
         await AbortAsync();
         await _server.RunElsewhereAsync("SET k rival").WaitAsync(Eventually.Timeout);
 
-        _time.Advance(TransactionTurn.MaxLength);
+        _time.Advance(StarvationGuard.MaxLength);
         await AbortAsync();
 
-        await Eventually.TrueAsync(() => _time.HasTimer(TransactionTurn.MaxLength));
+        await Eventually.TrueAsync(() => _time.HasTimer(StarvationGuard.MaxLength));
     }
 
     [Fact]
     public async Task A_transaction_that_fills_its_batch_goes_before_a_write_only_once()
     {
-        // The turn is for this request, which aborts its own transaction.
+        // The reservation is for this request, which aborts its own transaction.
         await _watcher.AskAsync("WATCH k");
         Task rival = _server.RunElsewhereAsync("SET other rival");
 
