@@ -20,7 +20,7 @@ using Orleans.Serialization;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Holds a <see cref="Node"/> with its local cache, and makes the node callable from the whole cluster. There is one
+/// Makes the silo's <see cref="Node"/>, with its local cache, callable from the whole cluster. There is one
 /// such grain per node. A local hit needs no grain call, because the HTTP and Redis servers in the node's process hold
 /// the same <see cref="Node"/> object, and read its thread-safe cache directly.
 /// </summary>

@@ -58,7 +58,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly GatewayInvalidationFeed _gatewayFeed;
     private readonly RoleChanges _roleChanges;
     private readonly StatusReporter _statusReporter;
-    private readonly NodeFailure _failure;
+    private readonly NodeFailure _failure = new(); // thread-safe
     private volatile string? _notReadyReason = "the node is starting";
 
     /// <summary>Creates a node. <see cref="Start"/> starts it.</summary>
@@ -90,7 +90,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         {
             Settings = settings,
             Services = services ?? new NodeServices(),
-            Store = new FailureReportingStore(store, disk, OnReadFailed, OnWriteFailed),
+            Store = new FailureReportingStore(store, disk, _failure.OnReadFailed, _failure.OnWriteFailed),
             Disk = disk,
             Transport = transport,
             Scheduler = scheduler,
@@ -100,23 +100,19 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             Events = events ?? EventRecorder.None,
             Instruments = new NodeInstruments(settings.Name, meters),
             Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random)),
-            Fail = OnFailure,
+            Fail = _failure.OnError,
         };
         _activeRequests = new ActiveRequests(_context);
         var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
         _invalidations = new InvalidationSender(_context, channel);
         var cache = new LocalCache(settings.LocalCacheMaxBytes, NodeSettings.LocalCacheTimeToLive, time);
 
-        // Some parts need a part that is created later. They get a callback, which runs only after this constructor.
-        var localOnlyEntries = new LocalOnlyEntries(_context) { RequestPoll = PollSoon };
-        _roleManager = new RoleManager(_context, cache, localOnlyEntries, _invalidations.OnApplied)
-        {
-            OnViewEntered = OnViewEntered,
-            OnDataChanged = OnDataChanged,
-        };
-        _failure = new NodeFailure(_context, _roleManager, reason => Failed?.Invoke(reason));
+        // The node's role, and its contact with the primary.
+        var localOnlyEntries = new LocalOnlyEntries(_context);
+        _roleManager = new RoleManager(_context, cache, localOnlyEntries, _invalidations.OnApplied);
+        _failure.Attach(_context, _roleManager);
         _locator = new PrimaryLocator(_context, _roleManager.Views, _roleManager.Reporter);
-        _observer = new ClusterObserver(_context, _roleManager.Views, _locator, PingMemberAsync);
+        _observer = new ClusterObserver(_context, _roleManager.Views, _locator);
         var monitor = new DatagramMonitor(_context, _roleManager, channel);
         _poller = new InvalidationPoller(_context, _roleManager, _locator, monitor);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
@@ -129,18 +125,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, monitor, _gatewayFeed);
         var fetchHandler = new FetchHandler(_roleManager, _localLookup);
-        var fetcher = new PeerFetcher(_context, fetchHandler);
-        var multiGets = new ConcurrencyLimiter(MultiGet.MaxAtNode, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
-        _reads = new ReadDispatcher(
-            _context,
-            _roleManager,
-            _activeRequests,
-            _localLookup,
-            _poller,
-            new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher),
-            new SnapshotBatcher(AskForSnapshotAsync, Name, _locator.Timeout, time),
-            new MultiGet(Name, multiGets)
-        );
+        _reads = CreateReadPath(queries, monitor, new PeerFetcher(_context, fetchHandler));
 
         // Writes.
         _writes = new WritePath(_context, _roleManager, _locator, _primary, _observer);
@@ -156,6 +141,14 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var asNamed = new NamedNodeHandler(_context, _roleManager, _roleChanges, _poller, _reads);
         Api = new NodeApi(asPeer, asPrimary, asPeer, asPrimary, asNamed);
         Access = new NodeAccess(this, _context, asNamed, _activeRequests, _locator, _roleChanges, _statusReporter);
+
+        // A part receives only parts that were created before it. It reaches later ones through these events.
+        localOnlyEntries.PollRequested += _poller.PollSoon;
+        _roleManager.ViewEntered += _statusReporter.OnViewEntered;
+        _roleManager.ViewEntered += _poller.ResetFailingTime;
+        _roleManager.ViewEntered += _poller.PollSoon;
+        _roleManager.DataChanged += _gatewayFeed.OnChanged;
+
         if (_context.Instruments.Meter is { } meter)
         {
             new NodeGauges(meter, this, _roleManager, _context).Observe();
@@ -165,7 +158,11 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>
     /// Raised once, on any thread, when the node stops because of an error, for instance a failed store.
     /// </summary>
-    public event Action<Exception>? Failed;
+    public event Action<Exception>? Failed
+    {
+        add => _failure.Failed += value;
+        remove => _failure.Failed -= value;
+    }
 
     /// <summary>Answers the calls of other nodes and of the registry.</summary>
     public NodeApi Api { get; }
@@ -307,7 +304,13 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
         // ServeAsync gets CancellationToken.None: after a cancellation the caller still waits for the result, which
         // says whether the write was done.
-        return ServeAsync(() => _writes.WriteAsync(request, cancellationToken), whenStopped, CancellationToken.None);
+        return new(
+            _activeRequests.ServeAsync(
+                () => _writes.WriteAsync(request, cancellationToken),
+                whenStopped,
+                CancellationToken.None
+            )
+        );
     }
 
     /// <inheritdoc/>
@@ -320,7 +323,14 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     public ValueTask<PrefixDeleteResult> DeleteAsync(
         PrefixDelete asked,
         CancellationToken cancellationToken = default
-    ) => ServeAsync(() => _prefixDeletes.DeleteAsync(asked), _prefixDeletes.WhenStopped, cancellationToken);
+    ) =>
+        new(
+            _activeRequests.ServeAsync(
+                () => _prefixDeletes.DeleteAsync(asked),
+                _prefixDeletes.WhenStopped,
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
@@ -349,7 +359,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
-    ) => ServeAsync(() => _gatewayFeed.HandleAsync(request), whenStopped: null, cancellationToken);
+    ) => new(_activeRequests.ServeAsync(() => _gatewayFeed.HandleAsync(request), whenStopped: null, cancellationToken));
 
     /// <inheritdoc/>
     public ValueTask<MultiGetResult> ReadManyAsync(
@@ -402,13 +412,34 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             await _cleanup.PurgeIdempotencyRecordsAsync();
         });
 
+    private ReadDispatcher CreateReadPath(PendingQueries queries, DatagramMonitor monitor, PeerFetcher fetcher)
+    {
+        TimeProvider time = _context.Time;
+        var multiGets = new ConcurrencyLimiter(
+            MultiGet.MaxAtNode,
+            MultiGet.MaxWaiting,
+            _context.Settings.ReplyTimeout,
+            time
+        );
+        return new ReadDispatcher(
+            _context,
+            _roleManager,
+            _activeRequests,
+            _localLookup,
+            _poller,
+            new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher),
+            new SnapshotBatcher(_primary.AskForSnapshotAsync, Name, _locator.Timeout, time),
+            new MultiGet(Name, multiGets)
+        );
+    }
+
     private void StartLoops()
     {
         _notReadyReason = null;
         _statusReporter.HasStarted = true;
         _roleManager.Views.Adopt(_context.State.View);
 
-        _context.Supervise(_observer.RunAsync());
+        _context.Supervise(_observer.RunAsync(_statusReporter.PingAsync));
         _context.Supervise(_poller.RunAsync());
         _context.Supervise(_invalidations.RunHeartbeatsAsync(_roleManager.Views));
         _context.Supervise(_cleanup.RunAsync());
@@ -416,33 +447,4 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _context.Supervise(_repair.RunAsync());
         _context.Supervise(_roleManager.Scrubber.RunAsync());
     }
-
-    private ValueTask<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken) =>
-        new(_activeRequests.ServeAsync(request, whenStopped, cancellationToken));
-
-    private Task<Reply<Entry?[]>> AskForSnapshotAsync(string[] keys) =>
-        _primary.AskAsync(primary => primary.ReadSnapshotAsync(new MultiGetRequest(keys)), _locator.Timeout).AsTask();
-
-    // Polls the primary now, without waiting for the poller's next period. The primary then learns sooner that this
-    // node has entered a view or has a new local-only entry.
-    private void PollSoon() => _context.Supervise(_poller.RefreshAsync());
-
-    private void OnViewEntered()
-    {
-        _statusReporter.OnViewEntered();
-        _poller.ResetFailingTime();
-        PollSoon();
-    }
-
-    private void OnDataChanged() => _gatewayFeed.OnChanged();
-
-    private Task<PingReply?> PingMemberAsync(string member) => _statusReporter.PingAsync(member);
-
-    // These three run on any thread.
-    private void OnReadFailed(StoreFailedException reason) => _ = _context.InvokeAsync(() => _failure.Stop(reason));
-
-    private void OnWriteFailed(StoreFailedException reason) =>
-        _ = _context.InvokeAsync(() => _failure.OnWriteFailed(reason));
-
-    private void OnFailure(Exception reason) => _ = _context.InvokeAsync(() => _failure.OnError(reason));
 }

@@ -66,8 +66,8 @@ internal sealed class NodeAccess(
         CancellationToken cancellationToken
     ) => new(roleChanges.CallRegistryAsync(registry => registry.StartMaintenanceAsync(node, time), cancellationToken));
 
-    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken) =>
-        await CallAsync(
+    public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken) =>
+        CallAsync(
             node,
             static named => named.StepDownAsync(),
             new RoleResult(NoSuchNode(node), Node: Name),
@@ -75,8 +75,8 @@ internal sealed class NodeAccess(
             cancellationToken
         );
 
-    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken) =>
-        await CallAsync(
+    public ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken) =>
+        CallAsync(
             node,
             named => named.GetLocalAsync(key),
             new ReadResult(ReadOutcome.UnknownNode, Entry: null, Name, NoSuchNode(node).Text),
@@ -95,12 +95,12 @@ internal sealed class NodeAccess(
     public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken) =>
         WriteAsync(node, named => named.DeleteLocalAsync(key), cancellationToken);
 
-    public async ValueTask<Reply<KeysResult>> GetKeysAsync(
+    public ValueTask<Reply<KeysResult>> GetKeysAsync(
         string? node,
         string? after,
         CancellationToken cancellationToken
     ) =>
-        await CallAsync(
+        CallAsync(
             node,
             named => named.GetKeysAsync(after),
             NoSuchNode(node),
@@ -144,12 +144,12 @@ internal sealed class NodeAccess(
     private static Refusal NoSuchNode(string? node) =>
         new(RefusalCode.UnknownNode, $"no live node has the name {node}");
 
-    private async ValueTask<WriteResult> WriteAsync(
+    private ValueTask<WriteResult> WriteAsync(
         string? node,
         Func<INamedNode, Task<WriteResult>> write,
         CancellationToken cancellationToken
     ) =>
-        await CallAsync(
+        CallAsync(
             node,
             write,
             new WriteResult(WriteOutcome.UnknownNode, Version: default, Name, NoSuchNode(node).Text),
@@ -158,7 +158,7 @@ internal sealed class NodeAccess(
         );
 
     // If the result is whenNoAnswer, it is unknown whether the node has done the request.
-    private async Task<T> CallAsync<T>(
+    private async ValueTask<T> CallAsync<T>(
         string? node,
         Func<INamedNode, Task<T>> request,
         T whenNoSuchNode,

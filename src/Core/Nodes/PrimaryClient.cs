@@ -1,5 +1,7 @@
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Health;
 using Diststore.Core.Replication;
@@ -61,6 +63,10 @@ internal sealed class PrimaryClient(
             return hasFailed ? PrimaryAttempt<Reply<T>>.Failed(reply?.Refusal?.View) : reply!;
         }
     }
+
+    /// <summary>Reads many keys from one state of the primary. Thread-safe.</summary>
+    public Task<Reply<Entry?[]>> AskForSnapshotAsync(string[] keys) =>
+        AskAsync(primary => primary.ReadSnapshotAsync(new MultiGetRequest(keys)), locator.Timeout).AsTask();
 
     /// <summary>
     /// Makes one call to the primary of a view, without a timeout. Throws like <see cref="ITransport.Node"/>. Node

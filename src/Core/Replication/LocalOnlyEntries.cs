@@ -34,8 +34,8 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     // report of "none".
     private long? _primaryInformedAt;
 
-    /// <summary>Requests a poll of the primary, which also sends a report.</summary>
-    public Action? RequestPoll { get; set; }
+    /// <summary>Raised to request a poll of the primary, which also sends a report.</summary>
+    public event Action? PollRequested;
 
     // A put or delete in progress counts as an entry, so that "none" is not reported during the change.
     private bool HasAny => _changesInProgress > 0 || context.State.LocalEntries > 0;
@@ -147,7 +147,7 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     {
         if (_primaryInformedAt is null && MustWait)
         {
-            RequestPoll?.Invoke();
+            PollRequested?.Invoke();
         }
 
         // The wait gets shorter once the primary is informed, so the loop checks often. Nothing extends the wait,

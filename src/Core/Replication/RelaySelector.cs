@@ -53,7 +53,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
             EndRelay(primary);
         }
 
-        if (primary == context.Self.Name)
+        if (primary == context.Name)
         {
             return;
         }
@@ -101,7 +101,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
     // In the order of preference: the present relay, the other master, then the other members in turn.
     private string[] NextCandidates(string primary)
     {
-        string[] others = [.. context.Transport.Members.Where(name => name != primary && name != context.Self.Name)];
+        string[] others = [.. context.Transport.Members.Where(name => name != primary && name != context.Name)];
         _nextCandidate++;
         if (_nextCandidate >= others.Length)
         {

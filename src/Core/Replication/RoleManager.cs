@@ -60,18 +60,13 @@ internal sealed class RoleManager
             _context.AssertOnScheduler();
             return _primary;
         }
-        private set => _primary = value;
     }
 
     /// <summary>See <see cref="ReplicaProgress.Lag"/>; null unless this node is the primary. Thread-safe.</summary>
     public long? ReplicaLag => _primary?.OtherMaster.Lag;
 
     /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
-    public Learner? Learner
-    {
-        get => _learner;
-        private set => _learner = value;
-    }
+    public Learner? Learner => _learner;
 
     /// <summary>The read lease that this node holds as the primary, or has granted to the primary.</summary>
     public ReadLease ReadLease { get; }
@@ -102,11 +97,11 @@ internal sealed class RoleManager
     /// <summary>The messages of the latest batches that this master has applied.</summary>
     public MessageBacklog Backlog { get; } = new();
 
-    /// <summary>Called after the data that this node serves may have changed.</summary>
-    public Action? OnDataChanged { get; set; }
+    /// <summary>Raised after the data that this node serves may have changed.</summary>
+    public event Action? DataChanged;
 
-    /// <summary>Called after this node has begun to act in a new view.</summary>
-    public Action? OnViewEntered { get; set; }
+    /// <summary>Raised after this node has begun to act in a new view.</summary>
+    public event Action? ViewEntered;
 
     /// <summary>
     /// Begins to serve reads as the primary. Called when this node has applied the whole log that it took over.
@@ -141,7 +136,7 @@ internal sealed class RoleManager
 
         if (page.RequiresReset || !page.Changes.IsEmpty)
         {
-            OnDataChanged?.Invoke();
+            DataChanged?.Invoke();
         }
     }
 
@@ -160,7 +155,7 @@ internal sealed class RoleManager
         if (Role.IsInSyncMaster())
         {
             Changes.Add(batch);
-            OnDataChanged?.Invoke();
+            DataChanged?.Invoke();
         }
     }
 
@@ -202,12 +197,12 @@ internal sealed class RoleManager
         }
 
         _enteredAt = FreshnessTimestamp.Now(_context.Time);
-        Learner = null;
+        _learner = null;
         Backlog.Enter(view.Timeline, _context.State.Applied);
         if (role != NodeRole.Primary)
         {
             Primary?.End();
-            Primary = null;
+            _primary = null;
             _lostPrimary = null;
         }
 
@@ -225,8 +220,8 @@ internal sealed class RoleManager
 
         if (role == NodeRole.Learner)
         {
-            Learner = new Learner(_context, this, view);
-            _context.Supervise(Learner.RunAsync());
+            _learner = new Learner(_context, this, view);
+            _context.Supervise(_learner.RunAsync());
         }
         else if (role == NodeRole.Primary)
         {
@@ -237,8 +232,8 @@ internal sealed class RoleManager
             _context.Supervise(LostWrites.RunAsync(view));
         }
 
-        OnViewEntered?.Invoke();
-        OnDataChanged?.Invoke();
+        ViewEntered?.Invoke();
+        DataChanged?.Invoke();
     }
 
     private void OnBecamePrimary(MasterId former, MasterView view)
@@ -260,8 +255,8 @@ internal sealed class RoleManager
         if (Primary is null)
         {
             ResetChangesIfBehind(_context.State.Applied);
-            Primary = new PrimaryRole(_context, this, view, _onApplied);
-            Primary.Start();
+            _primary = new PrimaryRole(_context, this, view, _onApplied);
+            _primary.Start();
         }
         else
         {

@@ -17,18 +17,10 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     private volatile MasterView? _active;
     private volatile MasterView? _conflictingView;
 
-    public MasterView? Newest
-    {
-        get => _newest;
-        private set => _newest = value;
-    }
+    public MasterView? Newest => _newest;
 
     /// <summary>The view that this node acts in. The node's store has persisted it, unless its disk is full.</summary>
-    public MasterView? Active
-    {
-        get => _active;
-        private set => _active = value;
-    }
+    public MasterView? Active => _active;
 
     /// <summary>
     /// A newer view of another timeline, which this node does not adopt, because the node's store may hold acknowledged
@@ -44,8 +36,6 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
     public bool IsNewest(MasterView view) => Newest == view;
 
     public bool IsActiveIn(MasterView view) => Active == view;
-
-    public bool IsActiveIn(long epoch) => Active?.Epoch == epoch;
 
     public bool IsActiveAndNewest(long epoch) => Active?.Epoch == epoch && Newest?.Epoch == epoch;
 
@@ -95,7 +85,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         }
 
         _conflictingView = null;
-        Newest = view;
+        _newest = view;
         context.PrimaryCalls.OnView(known, view);
         _adopting = AdoptInStoreAsync(view);
         context.Supervise(_adopting);
@@ -126,7 +116,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onAct
         MasterView? former = Active;
         if (former is null || view.Epoch > former.Epoch)
         {
-            Active = view;
+            _active = view;
             onActiveChanged(former);
         }
     }

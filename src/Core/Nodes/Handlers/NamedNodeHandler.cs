@@ -19,7 +19,7 @@ internal sealed class NamedNodeHandler(
 ) : INamedNode
 {
     private readonly BackupSessions _backups = new(context);
-    private readonly KeyLister _keyLister = new(context, roleManager, roleManager.LocalCache);
+    private readonly KeyLister _keyLister = new(context, roleManager);
 
     public Task<Reply<Guid>> StartOwnBackupAsync() =>
         context.InvokeAsync(async () =>

@@ -16,13 +16,7 @@ namespace Diststore.Core.Nodes.Health;
 /// <param name="context">The node's services.</param>
 /// <param name="views">The views that this node knows.</param>
 /// <param name="locator">Requests the election of the first masters.</param>
-/// <param name="ping">Pings a node, including this one. Returns <see langword="null"/> without a reply.</param>
-internal sealed class ClusterObserver(
-    NodeContext context,
-    ViewTracker views,
-    PrimaryLocator locator,
-    Func<string, Task<PingReply?>> ping
-)
+internal sealed class ClusterObserver(NodeContext context, ViewTracker views, PrimaryLocator locator)
 {
     // An outage means that no node can act as the primary: no in-sync master answers, or both the primary and the
     // registry are silent. An outage counts only after this many rounds in a row, because a busy master may miss one
@@ -121,7 +115,8 @@ internal sealed class ClusterObserver(
         _wasPrimarySilent ? context.TimeSince(Volatile.Read(ref _primaryRepliedAt)) : TimeSpan.Zero;
 
     /// <summary>Runs until the node stops.</summary>
-    public async Task RunAsync()
+    /// <param name="ping">Pings a node, including this one. Returns <see langword="null"/> without a reply.</param>
+    public async Task RunAsync(Func<string, Task<PingReply?>> ping)
     {
         while (true)
         {

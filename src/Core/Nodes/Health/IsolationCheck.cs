@@ -27,7 +27,7 @@ internal sealed class IsolationCheck(NodeContext context)
     /// </summary>
     public void OnRound(MasterView? view, IEnumerable<PingReply> replies)
     {
-        bool reachesOthers = replies.Any(reply => reply.Id.Name != context.Self.Name);
+        bool reachesOthers = replies.Any(reply => reply.Id.Name != context.Name);
         _hasReachedOthers |= reachesOthers;
 
         // A node that has never reached another one does not count as isolated. Otherwise the first node of a cluster

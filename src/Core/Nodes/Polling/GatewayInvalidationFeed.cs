@@ -86,7 +86,7 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
 
         // Forwards the poll to the primary. This node's InvalidationPoller still polls too, so the node stays fresh and
         // notices a failed primary without this call.
-        if (request.IsForPrimary && roleManager.Views.Active is { } view && view.Primary.Name != context.Self.Name)
+        if (request.IsForPrimary && roleManager.Views.Active is { } view && view.Primary.Name != context.Name)
         {
             TimeSpan timeout = wait + LimitToMaxWait(request.MaxAge);
             var reply = await context.CallAsync(view.Primary.Name, node => node.Primary.PollAsync(request), timeout);

@@ -9,7 +9,7 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>Lists the keys that this node holds, replicated and local-only ones. Thread-safe.</summary>
 /// <remarks>Pages are ordered and of limited size. Each shows what the node holds when the page is read.</remarks>
-internal sealed class KeyLister(NodeContext context, RoleManager roleManager, LocalCache cache)
+internal sealed class KeyLister(NodeContext context, RoleManager roleManager)
 {
     /// <summary>
     /// Limits the size of one page in bytes: its keys in UTF-8, plus <see cref="FramingBytes"/> for each.
@@ -139,7 +139,7 @@ internal sealed class KeyLister(NodeContext context, RoleManager roleManager, Lo
         }
         else
         {
-            replicated = await SmallestAsync(cache.Keys, after);
+            replicated = await SmallestAsync(roleManager.LocalCache.Keys, after);
         }
 
         LocalKeysPage local = await context.Store.ScanLocalOnlyAsync(after, replicated.End, MaxPageBytes);

@@ -76,7 +76,7 @@ internal sealed class DamagedStoreRepair(
         // If the store's id cannot be read, the name of this node identifies it.
         if (store.StoreId == Guid.Empty)
         {
-            return view.InSyncSet.Any(master => master.Name == context.Self.Name);
+            return view.InSyncSet.Any(master => master.Name == context.Name);
         }
 
         return view.InSyncSet.Any(master => master.StoreId == store.StoreId);
@@ -93,7 +93,7 @@ internal sealed class DamagedStoreRepair(
         }
 
         IEnumerable<string> others = replies.Select(static reply => reply!.Id.Name).Order(StringComparer.Ordinal);
-        return [context.Self.Name, .. others];
+        return [context.Name, .. others];
     }
 
     // An in-sync master counts as intact if its log reaches the position that the damaged store had applied. The log is

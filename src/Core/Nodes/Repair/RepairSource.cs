@@ -38,25 +38,13 @@ internal sealed class RepairSource(
     public Task<KeyVersion[]> ReadIndexAsync(string node, long after) =>
         _onScheduler.StartNew(() => ReadIndexOnSchedulerAsync(node, after)).Unwrap();
 
-    private Task<KeyVersion[]> ReadIndexOnSchedulerAsync(string node, long after)
-    {
-        if (node == context.Self.Name)
-        {
-            return versions.ReadQuarantinedIndexAsync(after);
-        }
+    private Task<KeyVersion[]> ReadIndexOnSchedulerAsync(string node, long after) =>
+        node == context.Name
+            ? versions.ReadQuarantinedIndexAsync(after)
+            : AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after));
 
-        return AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after));
-    }
-
-    private Task<Entry?[]> ReadVersionsAtAsync(string node, KeyVersion[] wanted)
-    {
-        if (node == context.Self.Name)
-        {
-            return versions.ReadAsync(wanted);
-        }
-
-        return AskAsync(node, peer => peer.ReadVersionsAsync(wanted));
-    }
+    private Task<Entry?[]> ReadVersionsAtAsync(string node, KeyVersion[] wanted) =>
+        node == context.Name ? versions.ReadAsync(wanted) : AskAsync(node, peer => peer.ReadVersionsAsync(wanted));
 
     // Asks one node after the other for the versions that are still missing. A null in the result means that no node
     // has the version. A reply has a size limit, so a node may answer only the first few versions. The result then ends

@@ -206,7 +206,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     private async Task ApplyAfterAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
     {
         await previous.IgnoreFailure();
-        if (!roleManager.Views.IsActiveIn(view.Epoch))
+        if (roleManager.Views.Active?.Epoch != view.Epoch)
         {
             return;
         }

@@ -28,7 +28,7 @@ internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> 
     public void End(string? otherMaster)
     {
         DateTimeOffset now = context.UtcNow;
-        string self = context.Self.Name;
+        string self = context.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
 
         // The batch was committed when the slower of the two masters had persisted it.
