@@ -62,11 +62,7 @@ internal sealed class NodeContext
 
     public required Random Random
     {
-        get
-        {
-            AssertOnScheduler();
-            return field;
-        }
+        get => SchedulerOnly(field);
         init;
     }
 
@@ -86,11 +82,9 @@ internal sealed class NodeContext
     /// <summary>Cancelled when the node stops.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
-    /// <summary>Node scheduler only.</summary>
-    public LargeBatchGracePeriod LargeBatchGracePeriod => field ??= new LargeBatchGracePeriod(Settings, Time);
+    public LargeBatchGracePeriod LargeBatchGracePeriod => SchedulerOnly(field ??= new(Settings, Time));
 
-    /// <summary>Node scheduler only.</summary>
-    public SeenMembers SeenMembers => field ??= new SeenMembers(Transport);
+    public SeenMembers SeenMembers => SchedulerOnly(field ??= new(Transport));
 
     public PrimaryCalls PrimaryCalls { get; }
 
@@ -115,6 +109,13 @@ internal sealed class NodeContext
         }
     }
 
+    /// <summary>Returns a part that is not thread-safe. Throws like <see cref="AssertOnScheduler"/>.</summary>
+    public T SchedulerOnly<T>(T part)
+    {
+        AssertOnScheduler();
+        return part;
+    }
+
     /// <summary>Returns the time that has passed since a <see cref="Timestamp"/>. Thread-safe.</summary>
     public TimeSpan TimeSince(long timestamp) => Time.GetElapsedTime(timestamp);
 
@@ -134,6 +135,7 @@ internal sealed class NodeContext
     /// <summary>Cancels <see cref="Stopping"/> and all calls to primaries.</summary>
     public void Stop()
     {
+        AssertOnScheduler();
         _stopping.Cancel();
         PrimaryCalls.CancelAll();
     }

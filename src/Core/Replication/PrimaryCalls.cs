@@ -60,6 +60,7 @@ internal sealed class PrimaryCalls(NodeContext context)
     /// </summary>
     public CancellationToken CancellationFor(string node)
     {
+        context.AssertOnScheduler();
         if (!context.Stopping.IsCancellationRequested && _callsByPrimary.TryGetValue(node, out Calls primary))
         {
             return primary.Cancellation.Token;

@@ -11,12 +11,13 @@ namespace Diststore.Core.Replication;
 
 /// <summary>
 /// Makes this node take its role in each new view: starts and ends the work of the primary or the learner, and chooses
-/// the source of the node's reads. Node scheduler only, except for members that are marked as thread-safe.
+/// the source of the node's reads. Node scheduler only, except for members that are marked otherwise.
 /// </summary>
 internal sealed class RoleManager
 {
     private readonly NodeContext _context;
     private readonly Action<Batch> _onApplied;
+    private readonly ReadSourceTracker _readSource;
     private volatile PrimaryRole? _primary;
     private volatile Learner? _learner;
     private bool _hasStopped;
@@ -36,9 +37,11 @@ internal sealed class RoleManager
         _onApplied = onApplied;
         LocalCache = cache;
         LocalEntries = locals;
+        Changes = new();
+        Backlog = new();
         Views = new ViewTracker(context, EnterActiveView);
         Reporter = new FailureReporter(context, Views);
-        ReadSourceTracker = new ReadSourceTracker(context.Time, Views, ChooseReadSourceKind);
+        _readSource = new ReadSourceTracker(context.Time, Views, ChooseReadSourceKind);
         ReadLease = new ReadLease(context, Views, VerifyPrimaryAsync);
         Replication = new ReplicationHandler(context, this);
         LostWrites = new LostWritesCheck(context, Views);
@@ -49,18 +52,11 @@ internal sealed class RoleManager
 
     public FailureReporter Reporter { get; }
 
-    /// <summary>This node's role in the view that it acts in.</summary>
+    /// <summary>This node's role in the view that it acts in. Thread-safe.</summary>
     public NodeRole Role => Views.Role;
 
     /// <summary>The work of the primary; <see langword="null"/> in any other role.</summary>
-    public PrimaryRole? Primary
-    {
-        get
-        {
-            _context.AssertOnScheduler();
-            return _primary;
-        }
-    }
+    public PrimaryRole? Primary => _context.SchedulerOnly(_primary);
 
     /// <summary>See <see cref="ReplicaProgress.Lag"/>; null unless this node is the primary. Thread-safe.</summary>
     public long? ReplicaLag => _primary?.OtherMaster.Lag;
@@ -68,34 +64,37 @@ internal sealed class RoleManager
     /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
     public Learner? Learner => _learner;
 
-    /// <summary>The read lease that this node holds as the primary, or has granted to the primary.</summary>
+    /// <summary>
+    /// The read lease that this node holds as the primary, or has granted to the primary. Any thread.
+    /// </summary>
     public ReadLease ReadLease { get; }
 
-    public ReplicationHandler Replication { get; }
+    public ReplicationHandler Replication => _context.SchedulerOnly(field);
 
-    public LostWritesCheck LostWrites { get; }
+    public LostWritesCheck LostWrites => _context.SchedulerOnly(field);
 
+    /// <summary>Any thread, because the gauges read its results.</summary>
     public Scrubber Scrubber { get; }
 
     /// <summary>True if this node is a learner that receives new batches.</summary>
     public bool IsStreaming => Role == NodeRole.Learner && Learner is { IsStreaming: true };
 
-    /// <summary>Serves reads while this node is not an in-sync master.</summary>
+    /// <summary>Serves reads while this node is not an in-sync master. Thread-safe.</summary>
     public LocalCache LocalCache { get; }
 
     /// <summary>The node's local-only entries. The primary tracks which nodes have some.</summary>
-    public LocalOnlyEntries LocalEntries { get; }
+    public LocalOnlyEntries LocalEntries => _context.SchedulerOnly(field);
 
     /// <summary>The source of reads and its freshness. Thread-safe.</summary>
-    public ReadSource ReadSource => ReadSourceTracker.Current;
+    public ReadSource ReadSource => _readSource.Current;
 
-    public ReadSourceTracker ReadSourceTracker { get; }
+    public ReadSourceTracker ReadSourceTracker => _context.SchedulerOnly(_readSource);
 
     /// <summary>The latest changes of the data that this node serves.</summary>
-    public RecentChanges Changes { get; } = new();
+    public RecentChanges Changes => _context.SchedulerOnly(field);
 
     /// <summary>The messages of the latest batches that this master has applied.</summary>
-    public MessageBacklog Backlog { get; } = new();
+    public MessageBacklog Backlog => _context.SchedulerOnly(field);
 
     /// <summary>Raised after the data that this node serves may have changed.</summary>
     public event Action? DataChanged;

@@ -1,3 +1,4 @@
+using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
@@ -36,10 +37,31 @@ public sealed class NodeSchedulerTests
             Self = new MasterId(OneNode.Name, store.Id, Guid.NewGuid()),
             Fail = static exception => Assert.Fail($"{exception}"),
         };
-        var views = new ViewTracker(context, onActiveChanged: static _ => { });
+        var cache = new LocalCache(1 << 20, NodeSettings.LocalCacheTimeToLive, TimeProvider.System);
+        var roles = new RoleManager(context, cache, new LocalOnlyEntries(context), onApplied: static _ => { });
+        Action[] uses =
+        [
+            () => _ = context.Random,
+            () => _ = context.LargeBatchGracePeriod,
+            () => _ = context.SeenMembers,
+            () => context.PrimaryCalls.CancellationFor(OneNode.Name),
+            () => _ = roles.Primary,
+            () => _ = roles.Replication,
+            () => _ = roles.LostWrites,
+            () => _ = roles.LocalEntries,
+            () => _ = roles.Changes,
+            () => _ = roles.Backlog,
+            () => roles.Views.Adopt(view: null),
+            roles.OnPrimaryReady,
+            roles.Stop,
+            context.Stop,
+        ];
 
-        Assert.Throws<InvalidOperationException>(() => views.Adopt(view: null));
-        await context.InvokeAsync(() => views.Adopt(view: null));
+        Assert.All(uses, static use => Assert.Throws<InvalidOperationException>(use));
+        await Assert.AllAsync(uses, context.InvokeAsync);
+
+        // Reads and gauges use these on their own threads.
+        Assert.All<object>([roles.ReadSource, roles.ReadLease, roles.LocalCache, roles.Scrubber], Assert.NotNull);
     }
 
     [Fact]
