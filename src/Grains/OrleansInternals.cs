@@ -5,31 +5,31 @@ using Microsoft.AspNetCore.Connections;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Names and texts that Orleans uses, but does not offer in its public API. <c>OrleansInternalsTests</c> fails if one
+/// Names that Orleans 10 uses, but does not offer in its public API. <c>OrleansInternalsTests</c> fails if one
 /// of them changes.
 /// </summary>
 public static class OrleansInternals
 {
     /// <summary>Orleans hosts a client in each silo. The grain key of that client begins with this text.</summary>
+    /// <remarks>No public member tells such a client from an external one.</remarks>
     public static ReadOnlySpan<byte> HostedClientPrefix => "hosted-"u8;
 
     /// <summary>The interface through which every client reads the cluster's manifest.</summary>
+    /// <remarks>It is internal, so <c>typeof</c> cannot name it.</remarks>
     public const string ManifestInterface = "Orleans.Runtime.IClusterManifestSystemTarget";
 
     /// <summary>The interface through which a client cancels a call.</summary>
+    /// <remarks>It is internal too.</remarks>
     public const string CancellationInterface = "Orleans.Runtime.IGrainCallCancellationExtension";
 
     /// <summary>
     /// The interface that a test cluster of Orleans calls when it starts. Only silos in tests have it.
     /// </summary>
+    /// <remarks>It is internal too.</remarks>
     public const string TestInterface = "Orleans.Runtime.TestHooks.ITestHooks";
 
-    /// <summary>
-    /// The first words of the fatal error with which a silo stops after the cluster has declared it dead.
-    /// </summary>
-    public const string DeclaredDead = "I have been told I am dead";
-
     /// <summary>Returns the socket of a connection that Orleans has opened or accepted.</summary>
+    /// <remarks>Orleans offers the socket through no feature of the connection.</remarks>
     public static Socket SocketOf(ConnectionContext connection)
     {
         FieldInfo? socket = connection.GetType().GetField("_socket", BindingFlags.Instance | BindingFlags.NonPublic);

@@ -96,6 +96,7 @@ public sealed class OrleansInternalsTests(ITestOutputHelper output)
         using IHost host = builder.Build();
         await host.StartAsync();
         IServiceProvider services = host.Services;
+        fault.Oracle = services.GetRequiredService<ISiloStatusOracle>();
         IMembershipTable table = services.GetRequiredService<IMembershipTable>();
         MembershipTableData members = await table.ReadAllAsync();
         (MembershipEntry row, string tag) = members.Members.Single();

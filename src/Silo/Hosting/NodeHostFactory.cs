@@ -75,6 +75,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         // The exporter must listen before the node creates its counters. Otherwise it would miss their initial zeros.
         app.Services.GetRequiredService<MeterProvider>();
         var node = app.Services.GetRequiredService<Node>();
+        fault.Oracle = app.Services.GetRequiredService<ISiloStatusOracle>();
 
         // The HTTP server stops before Node.StopAsync is called. So the node must report itself as not ready earlier,
         // as soon as the host begins to stop.
@@ -150,7 +151,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         }
 
         silo.Services.AddSingleton(store);
-        silo.Services.AddSingleton<NodeFailureHandler>(fault.Report);
+        silo.Services.AddSingleton(fault);
         silo.Services.Replace(ServiceDescriptor.Singleton<IFatalErrorHandler>(fault));
         silo.Services.AddSingleton<OperatorCheck>(static provider => provider.IsAdmin);
         silo.Services.AddSingleton<LocalSilo>();

@@ -5,9 +5,6 @@ using Diststore.Silo.Settings;
 
 namespace Diststore.Silo.Hosting;
 
-/// <summary>Receives the exception that stopped a node. Called from any thread, perhaps more than once.</summary>
-internal delegate void NodeFailureHandler(Exception exception);
-
 /// <summary>
 /// Starts the node after its silo has joined the membership, and stops the node before the silo leaves. Without its
 /// silo, a stopping master could not hand its role over to another node.
@@ -17,7 +14,7 @@ internal sealed partial class NodeService(
     DatagramSockets sockets,
     DuplicateNodeCheck duplicateCheck,
     SiloSettings settings,
-    NodeFailureHandler onFailed,
+    SiloFault fault,
     EventRecorder events,
     ILogger<NodeService> logger
 ) : IHostedService, IDisposable
@@ -30,7 +27,7 @@ internal sealed partial class NodeService(
         settings.Configuration.Changed += FailIfRefusing;
         FailIfRefusing();
         await duplicateCheck.RunAsync(cancellationToken);
-        node.Failed += exception => onFailed(exception);
+        node.Failed += fault.Report;
         string? problem = await node.JoinAsync().WaitAsync(cancellationToken);
         if (problem is not null)
         {
@@ -70,7 +67,7 @@ internal sealed partial class NodeService(
     {
         if (settings.Configuration.Refusal is { } refusal)
         {
-            onFailed(new InvalidOperationException(refusal));
+            fault.Report(new InvalidOperationException(refusal));
         }
     }
 
@@ -79,7 +76,7 @@ internal sealed partial class NodeService(
     {
         if (await duplicateCheck.WatchAsync(_stopping.Token) is { } problem)
         {
-            onFailed(new JoinRefusedException(problem));
+            fault.Report(new JoinRefusedException(problem));
         }
     }
 
