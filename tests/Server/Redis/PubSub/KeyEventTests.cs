@@ -232,8 +232,12 @@ public sealed class KeyEventTests
         List<bool> closed = [];
         foreach (bool getsEvents in (bool[])[false, true])
         {
-            var mailbox = new Mailbox(id: 0, allowedPrefix: "", group: default!, disconnect: null!, drop: () =>
-                closed.Add(getsEvents)
+            var mailbox = new Mailbox(
+                id: 0,
+                allowedPrefix: "",
+                group: default!,
+                disconnect: null!,
+                forceDisconnect: () => closed.Add(getsEvents)
             )
             {
                 GetsEvents = getsEvents,
