@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Core.Gateways;
 
 /// <summary>The times after which a gateway stops waiting for a node.</summary>
@@ -7,7 +9,7 @@ internal static class GatewayTimeouts
     /// A link that receives nothing for this long is silent. A healthy node replies to a poll four times a second. A
     /// wrong suspicion costs a hop, and fences the commands in flight.
     /// </summary>
-    public static readonly TimeSpan Silence = TimeSpan.FromMilliseconds(500);
+    public static readonly TimeSpan Silence = 2 * MemberList.PollWait;
 
     /// <summary>The time for which other links are preferred after a call has failed.</summary>
     public static readonly TimeSpan Ejection = TimeSpan.FromSeconds(1);
@@ -22,7 +24,7 @@ internal static class GatewayTimeouts
     public static readonly TimeSpan WriteAttempts = TimeSpan.FromSeconds(4);
 
     /// <summary>The timeout of writes and of calls to a named node.</summary>
-    public static readonly TimeSpan Call = TimeSpan.FromSeconds(5);
+    public static readonly TimeSpan Call = CallTimeouts.LimitTime;
 
     /// <summary>The time in which replies of a deposed primary can still arrive.</summary>
     public static readonly TimeSpan DeposedPrimary = TimeSpan.FromMilliseconds(250);

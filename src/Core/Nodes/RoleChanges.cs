@@ -9,8 +9,8 @@ namespace Diststore.Core.Nodes;
 /// <summary>Changes roles at an operator's request, and before the node stops.</summary>
 internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, ActiveRequests requests)
 {
-    // How long a stopping master waits for another node to take over its role. A learner may have to sync first.
-    private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
+    /// <summary>A stopping master waits this long for a successor, which may have to sync first.</summary>
+    public static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
 
     private volatile bool _isStopping;
 

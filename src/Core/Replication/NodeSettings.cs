@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 
@@ -48,13 +49,12 @@ public sealed record NodeSettings : IClusterSettings
 
     /// <summary>
     /// The retention time of short-lived idempotency records: the longest time for which a client repeats such a
-    /// request (<see cref="IdempotencyToken.MaxShortLifetime"/>), plus 15 seconds. The extra time is needed because the
-    /// committed position in a request (<see cref="IdempotencyToken.Position"/>) can be up to 15 seconds older than the
-    /// first attempt. Once records after that position have expired, the primary refuses the request with "position
-    /// expired".
+    /// request (<see cref="IdempotencyToken.MaxShortLifetime"/>), plus a margin. The margin is needed because the
+    /// request's <see cref="IdempotencyToken.Position"/> is older than its first attempt. Once records after that
+    /// position have expired, the primary refuses the request with "position expired".
     /// </summary>
     internal TimeSpan ShortIdempotencyRetention { get; init; } =
-        IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
+        IdempotencyToken.MaxShortLifetime + (1.5 * RecentPosition.MaxAge);
 
     /// <summary>
     /// The maximum size of the short-lived idempotency records, including expired ones that are not purged yet. A new
@@ -77,9 +77,12 @@ public sealed record NodeSettings : IClusterSettings
 
     /// <summary>
     /// The time for which a node waits for the primary's answer to a write. It is long enough for the primary to drop a
-    /// lost secondary and continue alone.
+    /// lost secondary and continue alone, unless <see cref="MaxWriteTimeout"/> cuts it short.
     /// </summary>
-    internal TimeSpan WriteTimeout => 4 * ReplyTimeout;
+    internal TimeSpan WriteTimeout => 4 * ReplyTimeout < MaxWriteTimeout ? 4 * ReplyTimeout : MaxWriteTimeout;
+
+    /// <summary>Makes a write end before the call that carries it, so that its sender still gets the answer.</summary>
+    internal TimeSpan MaxWriteTimeout { get; init; } = 0.9 * CallTimeouts.LimitTime;
 
     /// <summary>Memory limit of the local cache.</summary>
     public long LocalCacheMaxBytes { get; init; } = 256L << 20;

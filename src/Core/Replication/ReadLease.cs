@@ -19,7 +19,7 @@ internal sealed class ReadLease
     public static readonly TimeSpan Duration = TimeSpan.FromMilliseconds(200);
 
     /// <summary>The duration at the replica, from its confirmation. The margin is for the clocks' rates.</summary>
-    public static readonly TimeSpan DurationAtReplica = TimeSpan.FromMilliseconds(250);
+    public static readonly TimeSpan DurationAtReplica = 1.25 * Duration;
 
     private readonly NodeContext _context;
     private readonly ViewTracker _views;

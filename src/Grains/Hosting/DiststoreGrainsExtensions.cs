@@ -1,5 +1,4 @@
 using System.Diagnostics.Metrics;
-using System.Globalization;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -75,7 +74,7 @@ public static class DiststoreGrainsExtensions
         builder.AddOutgoingGrainCallFilter<SystemCallFilter>();
         builder.Configure<SiloMessagingOptions>(options =>
         {
-            options.ResponseTimeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
+            options.ResponseTimeout = CallTimeouts.LimitTime;
             options.WaitForCancellationAcknowledgement = true; // the reply tells whether a cancelled write was done
             options.MaxMessageBodySize = CallLimits.MaxMessageBytes;
         });

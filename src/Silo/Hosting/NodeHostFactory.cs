@@ -29,12 +29,6 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
     // the membership.
     public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(30);
 
-    // A gateway may route a call for a named node through this silo. A stopping silo waits this long, so that the
-    // responses to such calls still reach the gateways. Otherwise the outcome of a write would be unknown.
-    // GatewayDrainTime is longer than the default of Masters:ReplyTimeout, because a write can wait that long for the
-    // other master.
-    private static readonly TimeSpan GatewayDrainTime = TimeSpan.FromSeconds(2);
-
     /// <summary>
     /// Builds the host of the node, without starting it. When the host starts, it stops <paramref name="outageServer"/>
     /// and then takes over the HTTP port.
@@ -102,15 +96,11 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         );
         builder.Configuration.AddConfiguration(configuration);
         console.AddTo(builder.Logging);
-        AddLifetime(builder.Services);
-        return builder;
-    }
 
-    private static void AddLifetime(IServiceCollection services)
-    {
         // StopSignals handles Ctrl-C for the whole process, so a host must not handle it.
-        services.AddSingleton<IHostLifetime, NoLifetime>();
-        services.Configure<HostOptions>(static options => options.ShutdownTimeout = ShutdownTimeout);
+        builder.Services.AddSingleton<IHostLifetime, NoLifetime>();
+        builder.Services.Configure<HostOptions>(static options => options.ShutdownTimeout = ShutdownTimeout);
+        return builder;
     }
 
     private void AddSilo(ISiloBuilder silo, IStore store, Clustering clustering, SiloFault fault)
@@ -125,8 +115,8 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         clustering.Configure(silo);
         if (settings.Cluster.Join.Count > 0)
         {
-            silo.Configure<SiloMessagingOptions>(static options =>
-                options.ClientGatewayShutdownNotificationTimeout = GatewayDrainTime
+            silo.Configure<SiloMessagingOptions>(options =>
+                options.ClientGatewayShutdownNotificationTimeout = settings.GatewayDrainTime
             );
         }
 

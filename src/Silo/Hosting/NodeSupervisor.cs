@@ -35,7 +35,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private static readonly TimeSpan AbortOrDisposeTimeout = TimeSpan.FromSeconds(15);
 
     // The time limit of an orderly stop. It has a margin, so that the host's own ShutdownTimeout expires first.
-    private static readonly TimeSpan OrderlyStopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
+    public static readonly TimeSpan OrderlyStopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
 
     private readonly SiloSettings _settings;
     private readonly Clustering _clustering;

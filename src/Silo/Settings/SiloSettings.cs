@@ -24,9 +24,6 @@ internal sealed record SiloSettings : CommonSettings
     private const string DataFolder = "data"; // relative to the working directory
     private const int FirstRedisPort = 6381; // the default of Redis:Port with --nodes
 
-    // A command is stuck if it makes no progress for this much longer than any command may take.
-    private static readonly TimeSpan StuckMargin = TimeSpan.FromSeconds(10);
-
     public override NodeClusterOptions Cluster { get; } = new();
 
     public SiloPortOptions Silo { get; init; } = new();
@@ -46,6 +43,15 @@ internal sealed record SiloSettings : CommonSettings
             ["Masters"] = Masters,
         };
 
+    /// <summary>The time without progress after which a command ends this process.</summary>
+    public TimeSpan StuckTime => (LargeLimits ?? CommandLimits.Normal).Time + CommandLimits.StuckMargin;
+
+    /// <summary>
+    /// A stopping silo waits this long, so that the responses to the calls that it routes still reach the gateways.
+    /// Otherwise the outcome of a write would be unknown. A write can wait one reply timeout for the other master.
+    /// </summary>
+    public TimeSpan GatewayDrainTime => Masters.ReplyTimeout.Value + TimeSpan.FromSeconds(1);
+
     /// <summary>The full path of the data directory.</summary>
     public string DataPath => Path.GetFullPath(Data.Path ?? Path.Combine(DataFolder, Node.Name));
 
@@ -57,6 +63,8 @@ internal sealed record SiloSettings : CommonSettings
     /// <summary>The identity that this node proves to the others; <see langword="null"/> without a key.</summary>
     public PeerIdentity? Identity =>
         HasClusterKey ? ClusterKey.IdentityOf(ClusterKeys[0], PeerRole.Node, Node.Name) : null;
+
+    private CommandLimits? LargeLimits => CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes);
 
     /// <summary>
     /// True if <c>Http:Port</c> was given as 0. Such a node is alone in its cluster, so it opens no UDP sockets.
@@ -160,11 +168,7 @@ internal sealed record SiloSettings : CommonSettings
         new()
         {
             Commands = new CommandEngine(),
-            CommandThread = new CommandThread(
-                TimeProvider.System,
-                onStuck: Environment.FailFast,
-                stuckTime: Redis.MaxCommandTime.Value + StuckMargin
-            ),
+            CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast, StuckTime),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
 
@@ -176,7 +180,7 @@ internal sealed record SiloSettings : CommonSettings
             RedisUrl = RedisUrl?.OriginalString,
             Version = ProductVersion.Text,
             ComparedLimits = ComparedLimits,
-            LargeLimits = CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes),
+            LargeLimits = LargeLimits,
             ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
             LocalMaxBytes = Data.LocalMaxBytes.Bytes,
             LocalCacheMaxBytes = LocalCache.MaxBytes.Bytes,

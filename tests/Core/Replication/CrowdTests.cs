@@ -26,7 +26,12 @@ public sealed class CrowdTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         // Long enough that no verification or call times out on a busy machine.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
+        var settings = new NodeSettings
+        {
+            Name = OneNode.Name,
+            ReplyTimeout = TimeSpan.FromSeconds(4),
+            MaxWriteTimeout = TimeSpan.MaxValue,
+        };
         _node = new NodeBuilder(_store, _transport)
         {
             Settings = settings,

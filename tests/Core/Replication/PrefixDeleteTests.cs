@@ -21,7 +21,12 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     public Task InitializeAsync()
     {
         // The outcome of a write may take four times as long. The tests write thousands at once.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = Deadline / 4 };
+        var settings = new NodeSettings
+        {
+            Name = OneNode.Name,
+            ReplyTimeout = Deadline / 4,
+            MaxWriteTimeout = TimeSpan.MaxValue,
+        };
         _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
         _node.Start();
         return Task.CompletedTask;

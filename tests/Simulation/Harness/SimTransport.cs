@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Globalization;
 using System.Reflection;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
@@ -96,7 +95,7 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     public async Task<TReply> CallInChunksAsync<TReply>(object request)
     {
         var clock = new SimClock(self.Pump, self.Scheduler, 1, TimeSpan.Zero);
-        var timeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
+        TimeSpan timeout = CallTimeouts.LimitTime;
         (Node callee, Task<object> reply) = await CallAsync(p => Task.FromResult((p, p.Api.CallAsync(request))))
             .WaitAsync(timeout, clock);
         try

@@ -26,6 +26,9 @@ public sealed record CommandLimits(
     bool IsLarge = false
 )
 {
+    /// <summary>A command is stuck if it makes no progress for this much longer than its time limit.</summary>
+    public static readonly TimeSpan StuckMargin = TimeSpan.FromSeconds(10);
+
     /// <summary>The limits of a first attempt.</summary>
     public static CommandLimits Normal { get; } =
         new(

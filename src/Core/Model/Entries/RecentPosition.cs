@@ -14,10 +14,8 @@ namespace Diststore.Core.Model.Entries;
 /// </remarks>
 public sealed class RecentPosition(TimeProvider time)
 {
-    // The primary keeps a short-lived idempotency record for NodeSettings.ShortIdempotencyRetention. That is longer
-    // than a request may be repeated (IdempotencyToken.MaxShortLifetime). MaxAge must be less than the difference of
-    // the two. Otherwise a request's position could expire while the request may still be repeated.
-    private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
+    /// <summary>The age at which a position is dropped.</summary>
+    internal static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;
 

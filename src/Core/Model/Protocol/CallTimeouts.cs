@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
@@ -11,6 +13,9 @@ public static class CallTimeouts
     /// is longer than all timeouts between masters, and shorter than the timeouts of clients.
     /// </summary>
     public const string Limit = "00:00:05";
+
+    /// <summary><see cref="Limit"/> as a time span.</summary>
+    public static readonly TimeSpan LimitTime = TimeSpan.Parse(Limit, CultureInfo.InvariantCulture);
 
     /// <summary>
     /// The longest wait for the answer to a large command: above the highest time limit that can be set, plus all

@@ -32,7 +32,7 @@ internal sealed class PrefixDeletes(
 
     // A request that has deleted some keys ends this long after its start, and reports that more keys remain. The
     // client continues with another request. A request that has deleted nothing yet goes on until WriteTimeout.
-    private TimeSpan TimeoutAfterProgress => 2 * context.Settings.ReplyTimeout;
+    private TimeSpan TimeoutAfterProgress => context.Settings.WriteTimeout / 2;
 
     public async Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request)
     {

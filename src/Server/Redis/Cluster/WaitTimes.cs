@@ -42,7 +42,7 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// A script goes on to the next primary only within this time of its lost attempt. A stuck script takes longer to
     /// end its primary, so it never reaches the next one.
     /// </summary>
-    public static readonly TimeSpan ScriptRepeat = TimeSpan.FromSeconds(10);
+    public static readonly TimeSpan ScriptRepeat = CommandLimits.StuckMargin;
 
     /// <summary>
     /// The time for which a pop's ack stays pending. Celery can leave a reply unread for half a minute, while it runs
