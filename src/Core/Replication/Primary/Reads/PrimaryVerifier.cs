@@ -6,37 +6,20 @@ using Diststore.Core.Replication.Primary.Replica;
 namespace Diststore.Core.Replication.Primary.Reads;
 
 /// <summary>Verifies that this node is still the primary, like Raft's ReadIndex. Node scheduler only.</summary>
-internal sealed class PrimaryVerifier
+internal sealed class PrimaryVerifier(
+    NodeContext context,
+    PrimaryState primary,
+    ReplicaProgress otherMaster,
+    ViewTracker views,
+    ReadLease readLease,
+    ReadSourceTracker readSource
+)
 {
     // The maximum number of rounds of one verification. A failed round is repeated if this node is also the primary of
     // a newer view.
     private const int MaxRounds = 3;
 
-    private readonly NodeContext _context;
-    private readonly PrimaryState _primary;
-    private readonly ReplicaProgress _otherMaster;
-    private readonly ViewTracker _views;
-    private readonly ReadLease _readLease;
-    private readonly ReadSourceTracker _readSource;
-    private readonly SingleFlight<bool> _round;
-
-    public PrimaryVerifier(
-        NodeContext context,
-        PrimaryState primary,
-        ReplicaProgress otherMaster,
-        ViewTracker views,
-        ReadLease readLease,
-        ReadSourceTracker readSource
-    )
-    {
-        _context = context;
-        _primary = primary;
-        _otherMaster = otherMaster;
-        _views = views;
-        _readLease = readLease;
-        _readSource = readSource;
-        _round = new SingleFlight<bool>(VerifyOnceAsync);
-    }
+    private SingleFlight<bool> Round => field ??= new(VerifyOnceAsync);
 
     /// <summary>
     /// Verifies that this node was still the primary at some moment after this call. Asks the synchronous replica, if
@@ -44,21 +27,21 @@ internal sealed class PrimaryVerifier
     /// </summary>
     public async Task<bool> VerifyAsync()
     {
-        for (int i = 0; i < MaxRounds && !_primary.HasEnded; i++)
+        for (int i = 0; i < MaxRounds && !primary.HasEnded; i++)
         {
-            MasterView view = _primary.View;
-            if (await _round.NextAsync())
+            MasterView view = primary.View;
+            if (await Round.NextAsync())
             {
                 return true;
             }
 
             // The round has failed. Another round can succeed only in a newer view.
-            if (_views.IsNewest(view) || _views.Newest is not { } newer)
+            if (views.IsNewest(view) || views.Newest is not { } newer)
             {
                 return false;
             }
 
-            await _views.AdoptAndWaitAsync(newer);
+            await views.AdoptAndWaitAsync(newer);
         }
 
         return false;
@@ -70,12 +53,12 @@ internal sealed class PrimaryVerifier
     /// </summary>
     public async ValueTask<bool> VerifyForReadAsync()
     {
-        if (!_primary.IsReady)
+        if (!primary.IsReady)
         {
             return false;
         }
 
-        return _readLease.IsHeldIn(_primary.View) || await VerifyAsync();
+        return readLease.IsHeldIn(primary.View) || await VerifyAsync();
     }
 
     /// <summary>
@@ -85,12 +68,12 @@ internal sealed class PrimaryVerifier
     /// </summary>
     public async ValueTask<bool> IsCurrentAsync(TimeSpan maxAge)
     {
-        if (!_primary.IsReady)
+        if (!primary.IsReady)
         {
             return false;
         }
 
-        if (_readSource.Current.Age(_context.Time) <= maxAge)
+        if (readSource.Current.Age(context.Time) <= maxAge)
         {
             return true;
         }
@@ -100,34 +83,34 @@ internal sealed class PrimaryVerifier
 
     private async Task<bool> VerifyOnceAsync()
     {
-        MasterView view = _primary.View;
-        FreshnessTimestamp askedAt = FreshnessTimestamp.Now(_context.Time);
-        if (_primary.HasEnded || !_views.IsNewest(view))
+        MasterView view = primary.View;
+        FreshnessTimestamp askedAt = FreshnessTimestamp.Now(context.Time);
+        if (primary.HasEnded || !views.IsNewest(view))
         {
             return false;
         }
 
         // Without a synchronous replica there is no node to ask, and no other node can have become the primary.
         bool isConfirmed = true;
-        if (_otherMaster.SynchronousReplica is { } peer)
+        if (otherMaster.SynchronousReplica is { } peer)
         {
-            isConfirmed = await _otherMaster.ConfirmAsync(view, peer);
+            isConfirmed = await otherMaster.ConfirmAsync(view, peer);
         }
 
-        if (!isConfirmed || _primary.HasEnded || _primary.View != view)
+        if (!isConfirmed || primary.HasEnded || primary.View != view)
         {
             return false;
         }
 
         // No other node can replace a primary that is alone, so its data stays current until another master joins.
-        bool isAlone = _otherMaster.SynchronousReplica is null;
+        bool isAlone = otherMaster.SynchronousReplica is null;
         FreshnessTimestamp primaryAsOf = isAlone ? FreshnessTimestamp.Always : askedAt;
-        _readLease.Extend(view, primaryAsOf);
+        readLease.Extend(view, primaryAsOf);
 
         // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.
-        if (_primary.IsReady)
+        if (primary.IsReady)
         {
-            _readSource.SetFreshAsOf(primaryAsOf);
+            readSource.SetFreshAsOf(primaryAsOf);
         }
 
         return true;
