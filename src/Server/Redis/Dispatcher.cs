@@ -21,8 +21,8 @@ internal sealed class Dispatcher(Session session)
     // The memory that must be free before a further command begins.
     private const int NextReplyBytes = 1024;
 
-    // A script can return any text. It must not make its writes look refused, or put a value into the audit log
-    // or into the counters.
+    // The failure that is reported for any error of a script. A script chooses its error text, and must not make its
+    // writes look refused, or put a value into the audit log or the counters.
     private static readonly Failure ScriptFailure = new("ERR");
     private static readonly CommandResult Queued = new(CommandStatus.Ok, "+QUEUED\r\n"u8.ToArray());
 
@@ -37,8 +37,8 @@ internal sealed class Dispatcher(Session session)
     public bool HasCommands => !_queue.IsEmpty || HasRequests;
 
     /// <summary>
-    /// The mailbox, unless commands are under way. Otherwise the invalidation of a key could overtake a reply that has
-    /// the key's former value.
+    /// The mailbox; null while commands are under way. Otherwise the invalidation of a key could overtake a reply that
+    /// has the key's former value.
     /// </summary>
     public Mailbox? ReadyMailbox => _queue.IsEmpty ? session.Mailbox : null;
 

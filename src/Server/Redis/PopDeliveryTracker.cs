@@ -70,7 +70,8 @@ internal sealed class PopDeliveryTracker(
     public void OnInput() => _inputs++;
 
     /// <summary>
-    /// Called when a blocking command begins. It triggers the acks of the replies that it may follow.
+    /// Called when a blocking command begins. Triggers the acks of the replies that were sent before the client's
+    /// latest input, because a worker asks for its next job only when it has taken over the last one.
     /// </summary>
     public void OnBlockingCommand()
     {
@@ -160,7 +161,7 @@ internal sealed class PopDeliveryTracker(
                 return wasOpenAfterSend;
             }
 
-            // Input after the reply carries the acknowledgement, so a reset that follows it, as from Jedis, is harmless.
+            // Input after the reply carries the acknowledgement, so a later reset, as from Jedis, is harmless.
             if (acked >= sentBytes || tcp.IsClosed)
             {
                 return acked >= sentBytes;

@@ -12,7 +12,8 @@ internal sealed class PopDrain(RedisServices services, IHostApplicationLifetime 
 {
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
-        // A signal has done this already. After any other stop, the host would do it only when this method returns.
+        // Cancels ApplicationStopping, which begins the drain. Unless a signal has caused the stop, the host would do
+        // that only after this method has returned.
         lifetime.StopApplication();
         await Task.Delay(Timeout.Infinite, services.Cluster.Stopping).WaitAsync(cancellationToken).IgnoreFailure();
     }

@@ -134,7 +134,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         await _popDeliveryTracker.EndAsync(isClosedByServer: _isAborted || isStopping);
         if (_stopping.IsCancellationRequested)
         {
-            // Otherwise each restart would hand out jobs twice that their workers have finished.
+            // The process must not exit before the last ack is sent. Otherwise the primary would requeue a finished
+            // job.
             await _session.LastPopAck;
         }
     }
@@ -204,7 +205,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public void OnBlockingCommand() => _popDeliveryTracker.OnBlockingCommand();
 
     // Reserves memory for the command that is arriving. A long command counts as accepted before its end, as the body
-    // of an HTTP request does. Otherwise clients whose first command has a large value would evict each other.
+    // of an HTTP request does. Otherwise a connection whose first command has a large value would still count as new,
+    // and the limit for new connections could close it.
     private bool TryHoldCommand(int totalBytes)
     {
         bool isAccepted = _reader.IsAuthenticated && totalBytes > ClientAccount.FreeBytes;
@@ -391,7 +393,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 Receive(read, CommandQueue.MaxBytes);
             }
 
-            // Otherwise the commands could keep their memory, and delay a stop, for hours.
+            // If the client has gone or the host stops, the remaining commands get a limited time. A long pipeline
+            // could otherwise keep its memory, and delay the stop, for hours.
             if (_hasOutputEnded || _stopping.IsCancellationRequested)
             {
                 endingSince ??= Time.GetTimestamp();

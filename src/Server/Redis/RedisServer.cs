@@ -147,7 +147,8 @@ public static class RedisServer
         await redis.RunAsync();
     }
 
-    // Otherwise the first clients of a starting gateway would get WRONGPASS, after which many libraries give up.
+    // Waits until this process has read the cluster's access tokens. Otherwise the first clients of a starting gateway
+    // would get WRONGPASS, after which many libraries give up.
     private static async Task WaitForTokensAsync(ConnectionContext connection, IServiceProvider services)
     {
         ServerOptions options = services.GetRequiredService<ServerOptions>();

@@ -340,7 +340,6 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryReserveTo
         HeldBytes = 0;
     }
 
-    // An inline command is a line of words with spaces between them.
     private static RespRequest? ReadInline(ReadOnlySpan<byte> line)
     {
         var words = new List<byte[]>();

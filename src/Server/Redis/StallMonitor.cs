@@ -6,7 +6,7 @@ namespace Diststore.Server.Redis;
 /// <summary>Notices that this process has not run for a second or longer. Thread-safe.</summary>
 internal sealed class StallMonitor : IDisposable
 {
-    /// <summary>The period of the checks. A stall that lacks this much of a second can count too.</summary>
+    /// <summary>The period of the checks. A stall can seem up to this much longer than it was.</summary>
     public static readonly TimeSpan Period = TimeSpan.FromMilliseconds(200);
 
     private static readonly TimeSpan MinStall = TimeSpan.FromSeconds(1);

@@ -29,7 +29,6 @@ internal sealed class InvalidationSource(
     // Each view gets a new directory, because nodes may have sent newer reports to another primary between two views.
     private LocalEntriesDirectory _directory = CreateDirectory(context);
 
-    /// <summary>Enters a new view of this primary.</summary>
     public void Enter() => _directory = CreateDirectory(context);
 
     /// <summary>

@@ -164,7 +164,6 @@ internal sealed class PrimaryRole
         }
     }
 
-    /// <summary>Enters a view in which this node is the primary.</summary>
     public void Enter(MasterView view)
     {
         State.Enter(view);

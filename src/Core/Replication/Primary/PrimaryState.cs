@@ -14,7 +14,6 @@ internal sealed class PrimaryState(NodeContext context, ViewTracker views, Maste
     private readonly AsyncCondition _readyOrEnded = new();
     private bool _isHandingOver;
 
-    /// <summary>The view in which this node is the primary.</summary>
     public MasterView View { get; private set; } = firstView;
 
     /// <summary>

@@ -69,7 +69,7 @@ internal sealed class PubSubBroker(
         _offsetAtStart = backlog.Messages.EndOffset;
     }
 
-    /// <summary>Returns whether PUBLISH must wait, because a session has not confirmed too many messages.</summary>
+    /// <summary>Returns whether PUBLISH must wait, because a session has too many unconfirmed messages.</summary>
     public bool IsFull()
     {
         // A session that is still on its way has confirmed nothing since the takeover.
@@ -86,7 +86,7 @@ internal sealed class PubSubBroker(
         return backlog.Messages.EndOffset - _confirmedOffset >= MessageBacklog.MaxUnconfirmedBytes;
     }
 
-    /// <summary>Wakes the polls that get something of an applied batch.</summary>
+    /// <summary>Wakes the polls that wait for the messages or keyspace events of an applied batch.</summary>
     public void OnApplied(Batch batch)
     {
         if (batch.Messages is [.., { IsEvent: false }])
@@ -109,7 +109,6 @@ internal sealed class PubSubBroker(
         _messagesOrEventsAdded.NotifyAll();
     }
 
-    /// <summary>Handles a request of any process.</summary>
     public async Task<Reply<MessageReply>> HandleAsync(MessageRequest request)
     {
         // A position of a later epoch shows that this node was deposed.
@@ -165,7 +164,8 @@ internal sealed class PubSubBroker(
 
     private async Task<Reply<MessageReply>> PollAsync(MessageRequest request)
     {
-        // Otherwise a new subscriber could get messages from before its subscription.
+        // An urgent poll brings its process to the end of the log before a subscription begins. A deposed primary would
+        // report an earlier end, and the subscriber would get messages from before its subscription.
         if (request.IsUrgent && !await verifier.VerifyForReadAsync())
         {
             return primary.NotPrimary;

@@ -35,7 +35,6 @@ internal sealed class ClientGroup
     /// </summary>
     public string[] MasterNames => _masterNames;
 
-    /// <summary>Adds to <see cref="AbandonedWrites"/>.</summary>
     public void AddAbandonedWrite(Task settled)
     {
         lock (_lock)

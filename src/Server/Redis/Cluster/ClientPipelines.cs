@@ -55,7 +55,6 @@ internal sealed class ClientPipelines(
     /// <summary>True if the client has left a delayed command. Its further commands must not run.</summary>
     public bool IsAbandoned => Volatile.Read(ref _isAbandoned);
 
-    /// <summary>Begins the wait of a command.</summary>
     public CommandWait BeginWait(Command command) =>
         command.IsQuery ? cluster.BeginRead(this) : writes.BeginWrite(this);
 
@@ -89,7 +88,7 @@ internal sealed class ClientPipelines(
         client.OnAnswered(pipeline, outcome);
         CountAborts(pipeline, outcome.Result?.Results ?? []);
 
-        // The cost of a large command is not remembered, because the primary pauses instead.
+        // A large command does not make its client count as slow, because the primary pauses large commands itself.
         _writeCost = outcome.Result is { } result && !isLarge ? CostOf(result) : _writeCost;
         return outcome;
     }
@@ -189,7 +188,8 @@ internal sealed class ClientPipelines(
         }
     }
 
-    // Waits for the earlier writes first. Otherwise one of them could overwrite this one.
+    // First waits for the writes in doubt of this connection, and of its group's closed connections. Otherwise one of
+    // them could overwrite this one.
     private async Task<PipelineOutcome> WriteInOrderAsync(Command[] pipeline, CommandWait wait, bool isLarge)
     {
         Task groupWrites = client.Group.AbandonedWrites; // later, it could include this write

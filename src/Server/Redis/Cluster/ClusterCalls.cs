@@ -59,10 +59,12 @@ internal sealed class ClusterCalls
     /// <summary>Cancelled when the process begins to close its connections.</summary>
     public CancellationToken Stopping { get; }
 
-    /// <summary>True if the last commands of a process that stops have had their time.</summary>
+    /// <summary>True from <see cref="WaitTimes.Drain"/> after <see cref="Stopping"/> on. All waits then end.</summary>
     public bool HasStopped => _stoppingSince is { } since && Time.GetElapsedTime(since.Value) >= WaitTimes.Drain;
 
-    /// <summary>The monitor of the reads. Writes have their own, because a primary can refuse only those.</summary>
+    /// <summary>
+    /// The monitor of the reads. Writes have their own, because a primary may refuse writes and still serve reads.
+    /// </summary>
     public OutageMonitor Reads { get; }
 
     /// <summary>True if the health checks of clients must fail, so that they go to another process.</summary>
@@ -89,7 +91,6 @@ internal sealed class ClusterCalls
         );
     }
 
-    /// <summary>Begins the wait of a read.</summary>
     public CommandWait BeginRead(IWaitingClient? client) => new(Reads, client, Time.GetTimestamp());
 
     /// <summary>Reads a key, from the local cache if possible.</summary>

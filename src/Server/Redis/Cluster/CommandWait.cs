@@ -32,7 +32,7 @@ internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client,
     /// <summary>The reason why the command has no result.</summary>
     public string Reason => outages.Reason ?? _reason ?? ClusterCalls.NoAnswer;
 
-    /// <summary>True if only the client or an outage ends the wait, because the command is large and has begun.</summary>
+    /// <summary>True if only the client or an outage ends the wait, as for a large command that has begun.</summary>
     public bool IsUnlimited { get; init; }
 
     private ClusterCalls Cluster => outages.Cluster;
@@ -81,7 +81,7 @@ internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client,
                 return ifEnded;
             }
 
-            // The time of an outage must run while a call waits for a node that hangs.
+            // The call may wait for a node that hangs. Only a failed probe starts the failover timeout.
             if (Elapsed >= WaitTimes.DisconnectCheckDelay)
             {
                 _ = outages.ProbeAsync();

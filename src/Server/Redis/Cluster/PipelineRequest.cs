@@ -16,18 +16,17 @@ internal sealed class PipelineRequest : IWaitingClient
     /// <inheritdoc cref="CommandRequest.ExpectedCost"/>
     public TimeSpan ExpectedCost { get; init; }
 
-    /// <summary>True for a large command.</summary>
     public bool IsLarge { get; init; }
 
     /// <inheritdoc cref="CommandRequest.ReservationId"/>
     public Guid? ReservationId { get; init; }
 
     /// <summary>
-    /// If set, it is called when a client has given up, and the request waits on. A write must find out its outcome.
+    /// Called when a client has given up. If it is set, the request goes on waiting, because a write must learn its
+    /// outcome.
     /// </summary>
     public Action? OnAbandoned { get; set; }
 
-    /// <summary>The number of pipelines.</summary>
     public int Count => _pipelines.Count;
 
     /// <summary>Adds a pipeline, and returns its index.</summary>

@@ -45,7 +45,7 @@ internal sealed class PopAcknowledger
 
     /// <summary>
     /// Waits until the pops so far are decided, but not for much longer than their ack delay. Call it before the
-    /// process closes its connections. Otherwise each restart would hand out jobs twice.
+    /// process closes its connections. Closing them requeues the undecided pops, so their jobs would run twice.
     /// </summary>
     public async Task StopAsync()
     {

@@ -7,8 +7,8 @@ namespace Diststore.Server.Redis.Cluster;
 /// <summary>Sends the pipelines that cannot write, for all connections of a process. Thread-safe.</summary>
 internal sealed class QuerySender
 {
-    // One runs at the primary, and the next one waits there. The others wait here in their order, because the primary
-    // refuses a query that would wait for long.
+    // One slow query runs at the primary, and the next one waits there. The others wait here in their order, because
+    // the primary refuses a query that would wait for long.
     private const int MaxSlowQueries = 2;
 
     private static readonly Refusal Unanswered = Refusal.Unavailable(ClusterCalls.NoAnswer);
@@ -48,7 +48,8 @@ internal sealed class QuerySender
                 return new PipelineOutcome(result, outcome.Failure);
             }
 
-            // The cause can be an expired key of another client, whose delete has to wait. So it goes on alone.
+            // Repeat this pipeline alone, because another one in the request may have caused the refusal: for example
+            // by reading an expired key whose tombstone cannot be written now.
             if (outcome.Refusal is not null)
             {
                 wait.OnFailed(outcome.Refusal);
@@ -59,7 +60,6 @@ internal sealed class QuerySender
         return PipelineOutcome.NotDone(wait);
     }
 
-    /// <summary>Sends a large command.</summary>
     public Task<PipelineOutcome> SendLargeAsync(Command command, CommandWait wait) =>
         SendInTurnAsync(_large, new([command], wait) { IsLarge = true }, wait);
 

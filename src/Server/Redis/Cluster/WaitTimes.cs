@@ -18,7 +18,8 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
 
     /// <summary>
     /// If a client closes after its write has waited this long, it may have timed out, so the later writes of its group
-    /// wait for that write. This is not zero. Otherwise clients that send and close would get one write for each fsync.
+    /// wait for that write. With zero, a program that closes after each write without waiting would be limited to one
+    /// write for each fsync.
     /// </summary>
     public static readonly TimeSpan MinClientTimeout = TimeSpan.FromMilliseconds(100);
 

@@ -66,7 +66,8 @@ internal sealed class Waiters(TimeProvider time)
     /// <summary>The approximate memory for each key of a waiter.</summary>
     public const int KeyBytes = 160;
 
-    // A worker soon blocks again after its job. Restarting the invalidation poll would wake the waiters of every key.
+    // The invalidation poll goes on for this long after the last waiter, because a worker soon blocks again. Restarting
+    // the poll would wake the waiters of every key.
     private static readonly TimeSpan PollLinger = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromSeconds(1);
 

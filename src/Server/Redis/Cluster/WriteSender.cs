@@ -56,7 +56,6 @@ internal sealed class WriteSender
 
     private TimeProvider Time => _cluster.Time;
 
-    /// <summary>Begins the wait of a write.</summary>
     public CommandWait BeginWrite(IWaitingClient? client) => new(Outages, client, Time.GetTimestamp());
 
     /// <summary>Returns a new <see cref="CommandRequest.ReservationId"/>.</summary>
@@ -86,7 +85,7 @@ internal sealed class WriteSender
         int lostPrimaries = 0;
         while (await wait.BeginAttemptAsync())
         {
-            // Otherwise a large command would travel twice, because a token without a position is refused.
+            // The primary refuses a token without a position. So get one by a probe, and send the large command once.
             if (isLarge && _recentPosition.Value is null && !await wait.UntilAsync(Outages.ProbeAsync()))
             {
                 break;
@@ -146,8 +145,9 @@ internal sealed class WriteSender
 
     private static bool IsScript(Command command) => command.Cost == CostClass.Script;
 
-    // Waits for the subscribers. Otherwise a client that subscribes after this reply could get the messages. If the
-    // primary held back its answer instead, the other clients of the request would wait too.
+    // Waits until the published messages are delivered, and puts their receiver counts into the replies. Otherwise a
+    // client that subscribes after the reply could get the messages. This process waits, and not the primary, so that
+    // the other clients of the request are not delayed.
     private static async ValueTask<PipelineResult> WithReceiversAsync(
         PipelineResult result,
         Task<int[]?>? draining,
@@ -182,7 +182,7 @@ internal sealed class WriteSender
         var wait = new CommandWait(Outages, pipelines, sentAt) { IsUnlimited = request.IsLarge };
 
         // The write of a client that has gone must not take effect late. But a large one is never cancelled. Otherwise
-        // a client with a short timeout would never get it done.
+        // a client whose timeout is shorter than the command could never complete it.
         using var abandoned = new CancellationTokenSource();
         pipelines.OnAbandoned = abandoned.Cancel;
         CancellationToken cancellation = request.IsLarge ? CancellationToken.None : abandoned.Token;

@@ -78,7 +78,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             return new CommandResult(CommandStatus.Ok, Reply: []);
         }
 
-        // A failover is only a pause, in which the command has found nothing.
+        // If the command's timeout ends during a failover, the client gets the usual null reply, and no error.
         OutageMonitor outages = command.IsQuery ? Services.Cluster.Reads : Services.Writes.Outages;
         bool isOnlyPause = _failure is { IsNothingDone: true } && !outages.HasTimedOut;
         CommandContext.RequireNoError(isOnlyPause ? null : _failure?.Text);
@@ -150,7 +150,8 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     {
         PipelineOutcome outcome = await session.Pipelines.SendWithLargeRetryAsync(attempt);
 
-        // Another large command may take the same element, so the attempt after it is a normal one again.
+        // An empty outcome means that another large command runs. That may take the same element, so the next attempt
+        // is a normal one again.
         _isLongElementWaiting = outcome is { Result: null, Failure: null };
         return _isLongElementWaiting
             ? outcome with

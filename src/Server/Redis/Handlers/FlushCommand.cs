@@ -80,8 +80,8 @@ internal sealed partial class FlushCommand(Session session, int? database)
     private bool Includes(string storedKey) =>
         database != 0 || Databases.FromStored(database: 0, storedKey) is not null;
 
-    // The unacked pops go first. Otherwise one could recreate a key that the listing misses. An earlier write with an
-    // unknown outcome could do that too, but ClientPipelines fences it before these pipelines.
+    // Unacked pops are deleted before the keys. Otherwise a requeue could recreate a key that the listing misses. An
+    // earlier write with an unknown outcome could do that too, but ClientPipelines fences it before these pipelines.
     private async Task DeletePopsAsync()
     {
         string idPrefix = database is { } number ? UnackedPops.IdPrefixOf(number) : "";
@@ -95,8 +95,8 @@ internal sealed partial class FlushCommand(Session session, int? database)
         } while (after.Length > 0 && !IsAbandoned);
     }
 
-    // Deletes each key that the client's access token allows.  The keys come from a
-    // snapshot. Otherwise the flush would never end if clients add keys faster than the flush deletes them.
+    // Deletes each key that the client's access token allows. The keys come from a snapshot. Otherwise the flush would
+    // never end if clients add keys faster than the flush deletes them.
     private async Task DeleteKeysAsync()
     {
         if (

@@ -79,7 +79,8 @@ internal sealed partial class KeyTracker(
     // The version of a change that no poll and no reply can cover.
     private static readonly LogPosition UnknownVersion = new(long.MaxValue, long.MaxValue);
 
-    // A pause delays waiters. So it begins only after several polls with changes of other keys, and grows slowly.
+    // A pause between polls delays waiters. So it begins only after several polls with changes of other keys, and grows
+    // slowly.
     private const int PollsPerPauseMillisecond = 4;
     private const int MaxPauseMilliseconds = 10;
 
@@ -575,7 +576,6 @@ internal sealed partial class KeyTracker(
         }
     }
 
-    // Notifies the clients that track prefixes.
     private void NotifyPrefixTrackers(IEnumerable<ChangedKey> changes)
     {
         if (_trackedPrefixes.All.Count == 0)
@@ -643,7 +643,6 @@ internal sealed partial class KeyTracker(
         }
     }
 
-    // Makes all clients drop all their keys.
     private void InvalidateAll()
     {
         lock (_lock)
@@ -652,7 +651,6 @@ internal sealed partial class KeyTracker(
         }
     }
 
-    // Makes the clients drop all their keys.
     private void InvalidateAllKeysOf(Tracking[] clients)
     {
         foreach (Tracking client in clients)

@@ -50,12 +50,11 @@ internal sealed class Mailbox(
 
     public ClientGroup Group => group;
 
-    /// <summary>Whether the client has ever subscribed to keyspace events.</summary>
+    /// <summary>True if the client has ever subscribed to keyspace events.</summary>
     public bool GetsEvents { get; set; }
 
     public bool IsEmpty => Oldest is null;
 
-    /// <summary>The number of waiting pushes.</summary>
     public int Count
     {
         get

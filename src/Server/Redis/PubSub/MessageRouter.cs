@@ -21,7 +21,8 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
     // The time that matching the messages of one poll against the patterns may take. See LimitMatchingTime.
     private static readonly TimeSpan MaxMatchingTime = TimeSpan.FromMilliseconds(100);
 
-    // The time for which a broker session stays open without subscribers, and fetches keyspace events without theirs.
+    // A broker session stays open for at least this long after a SUBSCRIBE. This is also the period of the check
+    // whether any client still wants keyspace events.
     private static readonly TimeSpan Linger = TimeSpan.FromSeconds(4);
 
     private readonly Lock _lock = new(); // guards all fields but the last
@@ -201,7 +202,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         }
     }
 
-    // Returns whether the next poll must fetch keyspace events. The search for their subscribers is costly, so it is rare.
+    // Returns whether the next poll must fetch keyspace events. The costly search for their subscribers is rare.
     private bool WantsEvents()
     {
         lock (_lock)

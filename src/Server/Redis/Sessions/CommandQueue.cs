@@ -30,8 +30,8 @@ internal sealed class CommandQueue(Session session)
     public bool IsEmpty => _commands.Count == 0;
 
     /// <summary>
-    /// True if a further command could join the first one's group. Otherwise adding it would only waste memory, because
-    /// the reply of a handler can be hundreds of times as large as its request.
+    /// True if a further command could join the first one's group. Adding any other command would only waste memory,
+    /// because the reply of a handler can be hundreds of times as large as its request.
     /// </summary>
     public bool WantsMore => SizeBytes < MaxBytes && !_commands.Peek().IsFinished;
 
@@ -156,7 +156,7 @@ internal sealed class CommandQueue(Session session)
         }
         else
         {
-            // The other large command may do this one's work too, so the next attempt is a normal one again.
+            // Another large command runs, and may leave less work for this one. So the next attempt is a normal one.
             command.IsOverLimit = false;
         }
     }

@@ -56,6 +56,6 @@ internal interface IClient
     /// </summary>
     Task<bool> ConfirmRepliesAsync();
 
-    /// <summary>Called when a blocking command begins. It shows that the client is done with its earlier pops.</summary>
+    /// <summary>Called when a blocking command begins. The client is then done with its earlier pops.</summary>
     void OnBlockingCommand();
 }

@@ -7,10 +7,10 @@ namespace Diststore.Server.Redis.Sessions;
 /// <summary>Shows the commands of this process to the clients that have sent MONITOR. Thread-safe.</summary>
 internal sealed class Monitors
 {
-    // Otherwise one large command would take long to encode, and disconnect all monitors.
+    // Longer lines are cut. Otherwise one long command would be slow to encode, and fill the mailboxes of all monitors.
     private const int MaxLineBytes = 16 << 10;
 
-    // These are not the pushes of subscribers. Otherwise each line would add to the lag of every subscriber.
+    // Separate from the pushes of subscribers. Otherwise each line would add to the lag of every subscriber.
     private readonly PushMessages _lines = new();
     private ImmutableList<Mailbox> _mailboxes = []; // interlocked
 

@@ -18,7 +18,7 @@ internal sealed class CommandCounts
 /// <summary>Counts the commands and bytes of this process, for INFO and the metrics. Thread-safe.</summary>
 internal sealed class RedisCounters(TimeProvider time)
 {
-    // Measuring the rate reads the clock, which would slow GET down.
+    // Only one in this many calls measures the rate, because reading the clock would slow GET down.
     private const int CallsPerMeasurement = 16;
 
     private readonly Lock _lock = new(); // guards the writes of the next three fields

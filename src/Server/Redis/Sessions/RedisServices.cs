@@ -152,8 +152,8 @@ internal sealed class RedisServices
 
     private IEnumerable<ClientGroup> ConnectedGroups() => Sessions.Values.Select(static session => session.Group);
 
-    // The clients then look for another node. A subscriber stays for the events of Sentinel, unless its broker session
-    // ends.
+    // Disconnects the clients, so that they look for another node. A subscriber stays for the events of Sentinel,
+    // unless its broker session ends.
     private void OnPrimaryLost()
     {
         foreach (

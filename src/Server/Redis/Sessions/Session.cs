@@ -163,7 +163,7 @@ internal sealed class Session : IPipelineClient
     /// <summary>Closes the connection soon. Thread-safe.</summary>
     public void Disconnect()
     {
-        // This comes first, because Celery closes its other connections as soon as it has lost one.
+        // Record the failure before the close, because Celery closes its other connections as soon as it has lost one.
         if (!_isDisconnectForced)
         {
             OnFailure();
@@ -194,7 +194,7 @@ internal sealed class Session : IPipelineClient
     {
         if (user != User)
         {
-            // Otherwise a subscriber would keep channels that only its former access token allows.
+            // A listener is disconnected, because its new access token may not allow its channels or keys.
             if (IsListening)
             {
                 Disconnect();
@@ -225,7 +225,6 @@ internal sealed class Session : IPipelineClient
         Multi = null;
     }
 
-    /// <summary>Returns the mailbox, and creates it if necessary.</summary>
     public Mailbox OpenMailbox()
     {
         lock (_mailboxLock)

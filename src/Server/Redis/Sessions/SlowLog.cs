@@ -5,7 +5,7 @@ namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
 /// Keeps the latest data commands of this process that were slow at the primary, or for their client. AUTH and HELLO
-/// are none, so no entry has an access token. Thread-safe.
+/// are not data commands, so no entry has an access token. Thread-safe.
 /// </summary>
 internal sealed class SlowLog
 {

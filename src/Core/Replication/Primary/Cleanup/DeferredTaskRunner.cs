@@ -23,8 +23,8 @@ internal sealed class DeferredTaskRunner(
     private const int MaxPageDebt = 256;
     private const int BytesPerPage = 4096;
 
-    // Tasks wait among the slow writes, like a client whose pipelines take this long. A step takes less. But with its
-    // true cost, fair queueing would put a hundred steps before a client whose last command took one second.
+    // The cost with which tasks wait among the slow writes. A step takes far less. But with its true cost, fair
+    // queueing would put a hundred steps before a client whose last command took one second.
     private static readonly TimeSpan ExpectedCost = TimeSpan.FromMilliseconds(100);
 
     private long _pageDebt; // pages written minus pages deleted; reset when no page awaits deletion

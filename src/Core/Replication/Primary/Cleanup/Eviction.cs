@@ -14,7 +14,7 @@ namespace Diststore.Core.Replication.Primary.Cleanup;
 /// </summary>
 internal sealed class Eviction(NodeContext context)
 {
-    // A share of the quota. A step frees more than it must, so that few writes wait for one.
+    // Eviction stops at this share of the quota. A step frees more than it must, so that few writes wait for one.
     private const double TargetShare = 0.89;
 
     private const int MaxRowsPerStep = 4096; // limits rows of the change index and, separately, B+tree pages
@@ -40,8 +40,8 @@ internal sealed class Eviction(NodeContext context)
             return null;
         }
 
-        // While there is room, skip ahead over non-evictable keys. At the quota, writers would get OOM during that
-        // scan.
+        // While there is room, only advance the progress past keys that are not evictable. Otherwise that scan would
+        // begin at the quota, and writers would get OOM until it ends.
         if (!IsNear(settings.DataMaxBytes))
         {
             return state.Applied.Sequence >= _nextSkipAheadAt
@@ -57,7 +57,6 @@ internal sealed class Eviction(NodeContext context)
         return await DeleteOldestAsync(databases, state.LiveBytes - (long)(TargetShare * settings.DataMaxBytes));
     }
 
-    /// <summary>Counts the keys that a step has deleted.</summary>
     public void OnDone(WriteResult step)
     {
         int deleted = step.Results?.Count(static result => result.Outcome == WriteOutcome.Deleted) ?? 0;
@@ -65,8 +64,8 @@ internal sealed class Eviction(NodeContext context)
         context.Instruments.EntriesEvicted(deleted);
     }
 
-    // The progress in the change index is in the log too. Otherwise each new primary would first have to skip all older
-    // non-evictable keys, and all retained tombstones.
+    // Each step also stores, in a system key, how far it has scanned the change index. Otherwise each new primary would
+    // first have to skip all older non-evictable keys, and all retained tombstones.
     private async Task<Transaction?> DeleteOldestAsync(IReadOnlyList<int> databases, long bytesToFree)
     {
         string progressKey = SystemKeys.EvictedThrough(databases);
@@ -107,8 +106,8 @@ internal sealed class Eviction(NodeContext context)
             return null;
         }
 
-        // The evictable databases have keys, but none after the stored progress. This can happen after a forced
-        // election of an incomplete store.
+        // The evictable databases have keys, but none after the stored progress, so the scan starts over. This can
+        // happen after a forced election of an incomplete store.
         if (!hasRoom && writes.Count == 0 && through == page.Applied.Sequence)
         {
             through = 0;

@@ -51,7 +51,8 @@ internal sealed class SpaceReclaimer(
             return null;
         }
 
-        // Pages go first. Otherwise eviction would empty the evictable databases to make room for them.
+        // The pages of deleted collections count against the quota, so they go first. Otherwise eviction would delete
+        // live keys while garbage takes the room.
         WriteRequest? step = await tasks.NextPageDeletionsAsync(eviction.NeedsRoom) ?? await eviction.NextStepAsync();
         _lastStep = step is null ? null : (new WaitingWrite(step) { IsEviction = step is Transaction }, primary.View);
         return _lastStep?.Write;

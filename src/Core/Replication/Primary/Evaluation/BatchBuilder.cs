@@ -122,8 +122,8 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     {
         var request = (CommandRequest)write.Request;
 
-        // Once the sender has confirmed that it has the results, the record drops them, but stays.
-        // Otherwise a late duplicate would be evaluated again.
+        // The sender has received the results of these earlier requests, so their records are emptied. If a record were
+        // deleted instead, a late duplicate of its request would be evaluated again.
         foreach (string key in request.Confirmed ?? [])
         {
             AddSystemKey(SystemKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([]));
@@ -133,7 +133,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         PipelineResult[] pipelines =
             request.IdempotencyToken?.Attempt == Attempt.Fence ? [] : evaluator.Evaluate(request);
 
-        // The record is a log entry too, so a repeated request counts as having written.
+        // A repeated request needs a record even if it wrote nothing, so that an earlier attempt cannot run later.
         bool needsRecord = keys.WriteCount > writesBefore || request.IsRepeat;
         if (needsRecord && write.RecordKey is { } recordKey)
         {

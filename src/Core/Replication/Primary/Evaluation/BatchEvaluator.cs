@@ -50,7 +50,6 @@ internal sealed class BatchEvaluator(
         }
     }
 
-    // Says which limits of the store are reached now, and how far idempotency records have expired.
     private StoreUsage Usage
     {
         get
@@ -84,10 +83,11 @@ internal sealed class BatchEvaluator(
         }
     }
 
-    /// <summary>Reads what earlier primaries have stored. Call it when their batches are applied.</summary>
+    /// <summary>Loads <see cref="EventFlags"/>. Call it when the batches of earlier primaries are applied.</summary>
     public async ValueTask StartAsync()
     {
-        // A primary that becomes ready only after a wait counts its data as fresh only from its next poll.
+        // Avoid the await if the entry is in memory. If this primary becomes ready only after a wait, its data counts
+        // as fresh only from its next poll.
         if (!context.Store.TryRead(SystemKeys.EventFlags, out Entry? eventFlags))
         {
             eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);

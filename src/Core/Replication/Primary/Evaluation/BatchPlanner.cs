@@ -213,8 +213,8 @@ internal static class BatchPlanner
             }
 
             // A request that is too large will be refused, so the stored values of its operations need not be read. The
-            // refusal is certain only if the request is alone in the batch. Otherwise an earlier request could shorten
-            // a stored value, and so make this request small enough.
+            // refusal is certain only if the request is alone in the batch. In a shared batch, an earlier request could
+            // shorten a stored value, and so make this request small enough.
             bool isTooLarge = writes.Count == 1 && ValueBytes(request, states) > request.MaxBytes;
             Write[] operations = isTooLarge ? [] : request.Operations;
             foreach (Write operation in operations)

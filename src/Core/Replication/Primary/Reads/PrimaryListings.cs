@@ -30,7 +30,6 @@ internal sealed class PrimaryListings(
 
     private int _activeWeight; // the pages in progress; one with values counts ValuesWeight times
 
-    /// <summary>Returns a page.</summary>
     public async Task<Reply<ListResult>> ListAsync(ListQuery query)
     {
         int weight = query.Fields == ListFields.Values ? ValuesWeight : 1;

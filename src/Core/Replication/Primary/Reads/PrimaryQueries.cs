@@ -24,17 +24,17 @@ internal sealed class PrimaryQueries(
     ExpirySweep expiry
 )
 {
-    // The limits for the queries that wait at one level, and for the bytes of all large ones. Further queries are
-    // refused.
+    // The limits for the queries that wait at one level, and for the bytes of all queries above Write.LargeWriteBytes.
+    // Further queries are refused.
     private const int MaxWaiting = 2048;
     private const int MaxLargeRequestBytes = 64 << 20;
 
-    // For all pipelines of a coalesced request.
+    // Limits the work of a request that is answered at once, for all its pipelines together.
     private const int MaxWorkInMemory = 8 * KeySpace.CheapWork;
 
     private static readonly Refusal Busy = Refusal.Busy("too many slow reads are waiting; try again");
 
-    // It gets several queries at once, so that it need not wait for the node's scheduler between them.
+    // The quick thread gets several queries at once, so that it need not wait for the node's scheduler between them.
     private readonly Level _quick = new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16);
     private readonly Level _slow = new(context, CommandLimits.Normal.Time, maxConcurrent: 1);
 
@@ -55,7 +55,8 @@ internal sealed class PrimaryQueries(
             return new Refusal(RefusalCode.TooLarge, RefusalText.LargeIsOff);
         }
 
-        // Later rounds keep the time of the first one. Otherwise they could meet newly expired keys again and again.
+        // A round that meets expired keys writes their tombstones, and the query runs again. All rounds use the time of
+        // the first one. Otherwise each round could find further keys that have just expired.
         DateTimeOffset? now = null;
         for (int round = 0; round < PrimaryReads.MaxFetchRounds; round++)
         {
@@ -113,7 +114,7 @@ internal sealed class PrimaryQueries(
         return isComplete ? new Evaluation(keys, evaluator.WithVersions(request, results)) : null;
     }
 
-    // Returns null before the caller's timeout. Otherwise the caller would report this primary as failed.
+    // Gives up and returns null before the caller's timeout. Otherwise the caller would report this primary as failed.
     private async Task<Evaluation?> EvaluateInTimeAsync(CommandRequest request, DateTimeOffset? now)
     {
         try

@@ -136,8 +136,8 @@ internal sealed class PrimaryReads(
         return await verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
     }
 
-    // Other requests depend on the time since the last verification, which a read lease does not reset. So does the
-    // list of the nodes with local-only entries.
+    // A bounded read needs a recent verification, and so does the list of the nodes with local-only entries. A read
+    // lease does not count as one.
     private static bool MayUseReadLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
 
     private async Task<Reply<Entry?[]>> ReadSnapshotInRoundsAsync(MultiGetRequest query)
@@ -184,7 +184,7 @@ internal sealed class PrimaryReads(
 
     private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState state)
     {
-        // A strong read was verified after it had arrived.
+        // A strong read has no age, because this node has verified its role after the request arrived.
         TimeSpan age = MayUseReadLease(request) ? TimeSpan.Zero : state.Age;
         if (entry is null || entry.IsTombstone || state.HasExpired(entry))
         {

@@ -17,8 +17,8 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     // time, the committed position is sent in a message of its own.
     private static readonly TimeSpan CommitNoticeDelay = TimeSpan.FromMilliseconds(5);
 
-    // While the other master's disk is low, writes are refused, and no batch may come whose reply would end that. So
-    // the link repeats the committed position at this interval.
+    // Only a reply shows that the other master's disk has room again. While the disk is low, writes are refused, so
+    // there may be no batch to reply to. The link then repeats the committed position at this interval.
     private static readonly TimeSpan LowDiskPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly AsyncCondition _changed = new();

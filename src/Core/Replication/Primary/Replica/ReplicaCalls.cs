@@ -5,8 +5,8 @@ namespace Diststore.Core.Replication.Primary.Replica;
 
 /// <summary>
 /// Makes one series of the primary's calls to the other master, one call at a time. A timeout does not show which of
-/// the two is sick, so it only makes the registry compare them. If both have written and the next call times out too,
-/// the link between them is cut. Node scheduler only.
+/// the two is sick, so it only makes the registry compare them. If both pass that comparison and the next call times
+/// out too, the link between them is cut. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="reporter">Asks for the comparison.</param>

@@ -102,7 +102,6 @@ internal sealed class ReplicaProgress(
 
     private MasterView View => primary.View;
 
-    /// <summary>Enters a new view of this primary.</summary>
     public void Enter(MasterView view)
     {
         if (State == ReplicaState.Dropping && _dropReason is { } reason && !view.OtherInSync)
@@ -113,7 +112,8 @@ internal sealed class ReplicaProgress(
 
         if (view.OtherInSync || view.Other?.Name != _confirmedBy)
         {
-            // A master in sync has all committed writes. A master that was just dropped keeps its number.
+            // A master in sync has all committed writes. A master that was just dropped skips this, and keeps its
+            // confirmed sequence.
             _confirmedBy = view.Other?.Name;
             Volatile.Write(ref _confirmedSequence, view.OtherInSync ? context.State.Applied.Sequence : Unknown);
         }
@@ -129,7 +129,7 @@ internal sealed class ReplicaProgress(
             context.Supervise(ReconcileLogAsync(_link, view));
         }
 
-        // Otherwise strong reads would go on waiting for a master that this view has removed.
+        // End the calls of the former view, so that strong reads stop waiting for a master that this view has removed.
         formerView.Cancel();
     }
 
@@ -153,7 +153,6 @@ internal sealed class ReplicaProgress(
         _viewEnded.Cancel();
     }
 
-    /// <summary>Creates a series of calls for a link.</summary>
     public ReplicaCalls CreateCalls(PeerLink link, MasterView view) =>
         new(context, reporter, view, reason => OnLost(link, reason), _viewEnded.Token);
 

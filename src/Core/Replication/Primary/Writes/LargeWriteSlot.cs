@@ -6,7 +6,8 @@ namespace Diststore.Core.Replication.Primary.Writes;
 /// </summary>
 internal sealed class LargeWriteSlot(NodeContext context)
 {
-    // A command that has ended at a limit will probably be repeated, and fail again.
+    // The pause is this many times longer after a command that has exceeded a limit, because its client will probably
+    // repeat it, and it will fail again.
     private const int PauseFactorAtLimit = 10;
 
     private long? _beganAt; // of the large write under way
@@ -44,7 +45,7 @@ internal sealed class LargeWriteSlot(NodeContext context)
         _endedAt = context.Timestamp;
         _pause = evaluation is { IsOverLimit: true } ? PauseFactorAtLimit * time : time;
 
-        // The others have only asked for a position or for an outcome.
+        // Do not log a request that has only asked for a position, or for the outcome of an earlier attempt.
         if (evaluation is null or { IsReplay: false, Pipelines: [_] })
         {
             context.Log.LargeWriteEnded(time, _pause);

@@ -79,7 +79,7 @@ internal sealed class PrimaryDeletes(
             page = WithoutDatabases(page);
         }
 
-        // Without a delete, nothing else would show that this node is still the primary.
+        // A committed delete proves that this node is still the primary. An empty page needs a verification instead.
         if (!page.Headers.Any() && !await verifier.VerifyAsync())
         {
             return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.NewestView);
@@ -108,8 +108,8 @@ internal sealed class PrimaryDeletes(
         );
     }
 
-    // If the page ends among the keys of the databases, the next one begins behind them. Otherwise a request could use
-    // up its time on them, and each further request would do the same.
+    // Leaves out the keys of the numbered databases. If the page ends among them, the next page begins behind them all.
+    // Otherwise each request could use up its time on skipping them, and never reach the later keys.
     private static HeaderPage WithoutDatabases(HeaderPage page)
     {
         const string BehindDatabases = DatabasePrefixes.Reserved + "\U0010FFFF";

@@ -23,7 +23,6 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
     /// <summary>True if the write will probably take long to evaluate.</summary>
     public bool IsSlow => ExpectedTime > TimeSpan.Zero;
 
-    /// <summary>True for a large command.</summary>
     public bool IsLarge => request is CommandRequest { IsLarge: true };
 
     /// <inheritdoc cref="CommandRequest.ReservationId"/>

@@ -108,7 +108,8 @@ internal sealed class WriteLoop(
         await PersistAsync(appending);
         await CommitAsync(evaluated!.Batch!);
 
-        // Otherwise the next writes would wait behind the other master's apply, and end with an unknown outcome.
+        // After a large write, wait until the other master has applied it too. Meanwhile new writes are refused, and
+        // can safely be repeated. In a batch, they would wait for that master, and time out with an unknown outcome.
         while (writes[0].IsLarge && _inFlight is not null && otherMaster.IsApplying)
         {
             await _changed.WaitAsync();
@@ -150,15 +151,16 @@ internal sealed class WriteLoop(
         // The role may have ended during the evaluation, and the store may have changed under the commands.
         if (evaluated is null || !IsCurrent(evaluated))
         {
-            // If this node may still order writes, but too few masters are in sync, no other node would accept the
-            // writes either. Otherwise NotPrimary makes the sender look for the current primary.
+            // If too few masters are in sync, no other node would accept the writes either. In all other cases,
+            // NotPrimary makes the sender look for the current primary.
             bool hasTooFewInSync = primary.MayOrderWrites && !primary.CanAcknowledgeWrites;
             WriteOutcome outcome = hasTooFewInSync ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
             RefuseBeforeAppend(writes, outcome, primary.ReasonNotToAcknowledge);
             return null;
         }
 
-        // The writes that did not fit return to the queue. After the end of the role, nothing would answer them there.
+        // The writes that did not fit return to the queue. This must follow the check above, because after the end of
+        // the role nothing would answer them there.
         writeScheduler.OnEvaluated(writes, evaluated);
         writes.RemoveAll(static write => write.Evaluation is null);
         if (evaluated.Batch is not { } batch)

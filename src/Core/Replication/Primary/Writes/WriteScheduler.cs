@@ -22,8 +22,8 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
     private static readonly TimeSpan SlowScriptTime = TimeSpan.FromMilliseconds(50);
 
-    // After a command has exceeded a limit, its second attempt gets this time to arrive. Otherwise the same script of
-    // each other worker would run into the limit first.
+    // After a command has exceeded a limit, the loop waits this long for it to return as a large command. Workers often
+    // send the same script, and without the wait each of them would first run into the limit too.
     private static readonly TimeSpan SecondAttemptDelay = TimeSpan.FromMilliseconds(50);
 
     private readonly WriteQueue _queue = new();
@@ -121,7 +121,8 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     {
         Large.ReleaseIfBegun();
 
-        // Otherwise a client whose requests fill their batches could go before the same writes again and again.
+        // A reservation puts its transaction first in the next batch. So none begins while writes wait that did not fit
+        // into the last batch. Otherwise a transaction that fills a whole batch could displace them each time.
         if (!_queue.HasPutBack && _starvationGuard.TryBegin(_taken))
         {
             await WaitForEndOfReservationAsync();
@@ -200,7 +201,9 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         ReturnToQueue(writes);
     }
 
-    /// <summary>Call it just before the writes of a committed batch get their replies.</summary>
+    /// <summary>
+    /// Updates the commit delay. Call it just before the writes of a committed batch get their replies.
+    /// </summary>
     public void OnAnswering(List<WaitingWrite> writes, long beganAt) =>
         _delay.OnAnswering(writes.Count(static write => write.ArrivedAt is not null), beganAt);
 
@@ -232,7 +235,8 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         _starvationGuard.End();
     }
 
-    // Once begun, a large write is not cancelled. Otherwise a client with a short timeout would never get it done.
+    // Refuses all queued writes. The large write runs even if its sender no longer waits. Otherwise a client whose
+    // timeout is shorter than the command could never complete it.
     private void BeginLargeWrite()
     {
         foreach (WaitingWrite write in _queue.TakeAll())
