@@ -64,8 +64,10 @@ public sealed class StrongReadTests : IAsyncLifetime
         Task<ReadResult> found = _node.GetAsync("key", Strong).AsTask();
         Task<ReadResult> missing = _node.GetAsync("none", Strong).AsTask();
         Task<MultiGetResult> many = _node.ReadManyAsync(new MultiGetRequest(["key", "none"], Strong)).AsTask();
+        Task<Reply<Entry?[]>> ofGateway = _node.ReadSnapshotAsync(new MultiGetRequest(["key", "none"]));
 
-        Assert.True(found.IsCompleted && missing.IsCompleted && many.IsCompleted);
+        Assert.True(found.IsCompleted && missing.IsCompleted && many.IsCompleted && ofGateway.IsCompleted);
+        Assert.Equal(["key", null], (await ofGateway).Value!.Select(static entry => entry?.Key));
         Assert.Equal((ReadOutcome.Found, ReadOutcome.NotFound), ((await found).Outcome, (await missing).Outcome));
         Assert.Equal(["key", null], (await many).Entries.Select(static entry => entry?.Key));
     }

@@ -67,7 +67,7 @@ internal sealed class ReadDispatcher(
             }
 
             return MultiGetResult.Of(
-                await ReadSnapshotAsync(query.Keys).WaitAsync(cancellationToken),
+                await snapshots.ReadAsync(query.Keys).WaitAsync(cancellationToken),
                 query.Keys.Length
             );
         }
@@ -77,7 +77,10 @@ internal sealed class ReadDispatcher(
     }
 
     /// <summary>Reads keys from one state of the primary, which may be this node.</summary>
-    public Task<Reply<Entry?[]>> ReadSnapshotAsync(string[] keys) => snapshots.ReadAsync(keys);
+    public Task<Reply<Entry?[]>> ReadSnapshotAsync(string[] keys) =>
+        TryReadUnderReadLease(keys) is { } entries
+            ? Task.FromResult(new Reply<Entry?[]>(entries, Node: Name))
+            : snapshots.ReadAsync(keys);
 
     /// <inheritdoc cref="Node.ReadFirstAsync"/>
     public async ValueTask<ReadResult[]> ReadFirstForGatewayAsync(MultiGetRequest query)
