@@ -25,6 +25,7 @@ internal sealed class LocalCache
     private readonly CacheTable _table; // written under _lock
     private readonly CacheAdmission _admission; // guarded by _lock
     private volatile CacheState _state = CacheState.Empty; // written under _lock
+    private volatile TaskCompletionSource? _nextLookup;
 
     /// <summary>Creates an empty cache.</summary>
     /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
@@ -52,6 +53,8 @@ internal sealed class LocalCache
     /// <summary>Finds an entry or an absence. The result reports its freshness.</summary>
     public LookupResult Find(string key)
     {
+        _nextLookup?.TrySetResult();
+
         // The state is read before the entry, so the entry is at least as fresh as the state says.
         CacheState state = _state;
         _table.TryGet(key, out Entry? cached, out TimeSpan? timeToLive);
@@ -64,6 +67,13 @@ internal sealed class LocalCache
             timeToLive,
             IsAbsent: isAbsent
         );
+    }
+
+    /// <summary>Completes inside the next call of <see cref="Find"/>. Only one caller can wait.</summary>
+    public Task WaitForLookupAsync()
+    {
+        _nextLookup = new TaskCompletionSource();
+        return _nextLookup.Task;
     }
 
     /// <inheritdoc cref="CacheTable.Peek"/>

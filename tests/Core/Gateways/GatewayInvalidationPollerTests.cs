@@ -28,6 +28,7 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     {
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
         _polling = new GatewayInvalidationPoller(_cache, Bound, _time, PollAsync).RunAsync(_stopping.Token);
+        _cache.Find("key"); // IdleGatewayTests has the polls for a cache without readers
     }
 
     public Task InitializeAsync() => Task.CompletedTask;

@@ -1,4 +1,5 @@
 using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 
@@ -34,6 +35,9 @@ internal sealed class GatewayInvalidationPoller(
     // The minimum time from a poll without changes to the next poll. Prevents a busy loop if a node fails at once.
     private static readonly TimeSpan PauseWithoutChanges = TimeSpan.FromMilliseconds(20);
 
+    // After this time without a look-up, the cache is polled only as often as the staleness bound requires.
+    private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(10);
+
     private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxReplyTimeout = TimeSpan.FromSeconds(1);
 
@@ -48,27 +52,18 @@ internal sealed class GatewayInvalidationPoller(
             ? stalenessBound / PollWaitDivisor
             : GatewayInvalidationRequest.MaxWait;
 
-    // The time that a reply may take in addition to the poll's wait: MaxNodeDataAge, kept between MinReplyTimeout and
-    // MaxReplyTimeout. GatewayInvalidationFeed.HandleAsync assumes this timeout when the node has to poll the primary.
-    private TimeSpan ReplyTimeout
-    {
-        get
-        {
-            TimeSpan timeout = MaxNodeDataAge;
-            if (timeout < MinReplyTimeout)
-            {
-                return MinReplyTimeout;
-            }
-
-            return timeout > MaxReplyTimeout ? MaxReplyTimeout : timeout;
-        }
-    }
+    // The time that a reply may take in addition to the poll's wait. GatewayInvalidationFeed.HandleAsync assumes this
+    // timeout when the node has to poll the primary.
+    private TimeSpan ReplyTimeout =>
+        new(Math.Clamp(MaxNodeDataAge.Ticks, MinReplyTimeout.Ticks, MaxReplyTimeout.Ticks));
 
     /// <summary>Polls until it is cancelled.</summary>
     /// <exception cref="OperationCanceledException">It was cancelled.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
         bool hasAllChanges = false;
+        Task lookup = cache.WaitForLookupAsync();
+        FreshnessTimestamp usedAt = FreshnessTimestamp.Never;
         while (true)
         {
             long began = time.GetTimestamp();
@@ -89,6 +84,18 @@ internal sealed class GatewayInvalidationPoller(
             if (pause > TimeSpan.Zero)
             {
                 await Task.Delay(pause, time, stopping);
+            }
+
+            TimeSpan idlePause = PollWait - time.GetElapsedTime(began);
+            if (hasAllChanges && usedAt.Age(time) > IdleTime && idlePause > TimeSpan.Zero)
+            {
+                await lookup.WaitAsync(idlePause, time, stopping).IgnoreFailure();
+            }
+
+            if (lookup.IsCompleted)
+            {
+                lookup = cache.WaitForLookupAsync();
+                usedAt = FreshnessTimestamp.Now(time);
             }
 
             stopping.ThrowIfCancellationRequested();
