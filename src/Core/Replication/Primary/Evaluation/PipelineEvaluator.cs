@@ -12,15 +12,24 @@ namespace Diststore.Core.Replication.Primary.Evaluation;
 /// <param name="keys">The key space that the commands read and change.</param>
 /// <param name="context">The node's services. Only the thread-safe ones are used.</param>
 /// <param name="hasTimeLimit">False if all commands are known to be quick.</param>
-internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool hasTimeLimit)
+/// <param name="mayExtend">For a batch: returns true while no other request waits for it. Thread-safe.</param>
+internal sealed class PipelineEvaluator(
+    KeySpace keys,
+    NodeContext context,
+    bool hasTimeLimit,
+    Func<bool>? mayExtend = null
+)
 {
     private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
 
     // The idempotency record of a write keeps all replies. So the queries behind it may reply only this much.
     private const int MaxQueryReplyBytes = 4 << 10;
 
-    // No further command begins after this time, because other requests are waiting.
+    // No further command begins after this time, so that other requests get their share. The rest of a pipeline must
+    // be sent again and costs another fsync. So a batch that delays no other request gets more time.
     private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan MaxExtendedTime = TimeSpan.FromMilliseconds(40);
+
     private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
 
     private readonly long _beganAt = context.Timestamp;
@@ -30,7 +39,9 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
     /// <summary>True if no further command may begin.</summary>
     public bool IsFull => keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
 
-    private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= MaxTime : keys.Work >= MaxUntimedWork;
+    private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= TimeLimit : keys.Work >= MaxUntimedWork;
+
+    private TimeSpan TimeLimit => mayExtend?.Invoke() == true ? MaxExtendedTime : MaxTime;
 
     private ICommandEngine Engine => context.Services.Commands!;
 
@@ -40,7 +51,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         NodeContext context,
         KeySpace keys,
         Action<PipelineEvaluator> evaluate,
-        Func<Task>? handOver = null
+        Func<Task>? handOver = null,
+        Func<bool>? mayExtend = null
     )
     {
         using IKeyReader snapshot = context.Store.OpenSnapshot();
@@ -54,7 +66,7 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
             await thread.RunAsync(Run, keys.Clock, handOver);
         }
 
-        void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true));
+        void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true, mayExtend));
     }
 
     /// <summary>
@@ -157,8 +169,8 @@ internal sealed class PipelineEvaluator(KeySpace keys, NodeContext context, bool
         return new PipelineResult([.. results], Versions: [], hasPublished ? keys.FirstPosition : null);
     }
 
-    // Light commands on one key give one entry, however many they are. Otherwise each SETBIT of a pipeline would write
-    // a long string again, in a batch of its own.
+    // Light commands on one key give one entry, however many they are. If they were split, each SETBIT of a pipeline
+    // could write a long string again, in a batch of its own.
     private bool MayFollowInFullBatch(Command previous, Command next) =>
         previous is { Cost: CostClass.Light, AllKeys: [string key] }
         && next is { Cost: CostClass.Light, AllKeys: [string nextKey] }

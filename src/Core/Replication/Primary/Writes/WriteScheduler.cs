@@ -31,6 +31,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     private readonly CommitDelay _delay = new(context.Time);
     private readonly StarvationGuard _starvationGuard = new(context.Time);
     private List<WaitingWrite> _taken = []; // the last batch from the queue
+    private volatile bool _mayExtendBatch;
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
@@ -43,6 +44,9 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     public LargeWriteSlot Large { get; } = new(context);
 
     public bool HasWaitingWrite => !_queue.IsEmpty || Large.Write is not null;
+
+    /// <summary>Returns true while no other write waits for the current batch. Thread-safe.</summary>
+    public bool MayExtendBatch() => _mayExtendBatch;
 
     /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
     public Task<WriteReply> WriteAsync(ForwardedWrite request, CancellationToken cancellationToken)
@@ -105,6 +109,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             return write.Refuse(WriteOutcome.Busy, primary.View, "too many writes are waiting");
         }
 
+        _mayExtendBatch = false;
         Wake();
         return write.Reply;
     }
@@ -178,6 +183,10 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             }
         }
 
+        // The writes of a batch also wait for each other. Scripts may, because a job queue sends them on several
+        // connections.
+        bool isOnePipeline = _taken is [{ Request: CommandRequest { Pipelines: [_] } }];
+        _mayExtendBatch = _queue.IsEmpty && (isOnePipeline || _taken.TrueForAll(HasOnlyScripts));
         return _taken;
     }
 
@@ -223,6 +232,10 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     /// <summary>Empties the queue. Returns its writes, and the large write.</summary>
     public IEnumerable<WaitingWrite> TakeAll() =>
         Large.Write is { } large ? [.. _queue.TakeAll(), large] : _queue.TakeAll();
+
+    private static bool HasOnlyScripts(WaitingWrite write) =>
+        write.Request is CommandRequest request
+        && request.Commands.All(static command => command.Cost == CostClass.Script);
 
     private async Task WaitForEndOfReservationAsync()
     {
