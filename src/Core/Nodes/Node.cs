@@ -31,7 +31,7 @@ namespace Diststore.Core.Nodes;
 /// </summary>
 /// <remarks>
 /// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which
-/// owns all mutable state.
+/// owns all state that is not marked as thread-safe.
 /// </remarks>
 public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 {
@@ -49,7 +49,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly InvalidationPoller _poller;
     private readonly ClusterObserver _observer;
     private readonly ReadDispatcher _reads; // thread-safe
-    private readonly PrimaryClient _primary; // thread-safe
+    private readonly PrimaryClient _primaryClient; // thread-safe
     private readonly PrimaryLocator _locator;
     private readonly WritePath _writes;
     private readonly PrefixDeletes _prefixDeletes;
@@ -117,7 +117,14 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _poller = new InvalidationPoller(_context, _roleManager, _locator, monitor);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
         var asPrimary = new PrimaryHandler(_context, _roleManager, _gatewayFeed);
-        _primary = new PrimaryClient(_context, _roleManager.Views, _locator, _observer, _activeRequests, asPrimary);
+        _primaryClient = new PrimaryClient(
+            _context,
+            _roleManager.Views,
+            _locator,
+            _observer,
+            _activeRequests,
+            asPrimary
+        );
 
         // Reads.
         _localLookup = new LocalLookup(_context, _roleManager, cache);
@@ -125,11 +132,11 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, monitor, _gatewayFeed);
         var fetchHandler = new FetchHandler(_roleManager, _localLookup);
-        _reads = CreateReadPath(queries, monitor, new PeerFetcher(_context, fetchHandler));
+        _reads = CreateReadDispatcher(queries, monitor, new PeerFetcher(_context, fetchHandler));
 
         // Writes.
-        _writes = new WritePath(_context, _roleManager, _locator, _primary, _observer);
-        _prefixDeletes = new PrefixDeletes(_context, _roleManager, _locator, _observer, _poller, _primary);
+        _writes = new WritePath(_context, _roleManager, _locator, _primaryClient, _observer);
+        _prefixDeletes = new PrefixDeletes(_context, _roleManager, _locator, _observer, _poller, _primaryClient);
 
         // Upkeep, operators and other nodes.
         _cleanup = new PeriodicCleanup(_context, _roleManager, cache);
@@ -142,7 +149,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         Api = new NodeApi(asPeer, asPrimary, asPeer, asPrimary, asNamed);
         Access = new NodeAccess(this, _context, asNamed, _activeRequests, _locator, _roleChanges, _statusReporter);
 
-        // A part receives only parts that were created before it. It reaches later ones through these events.
+        // These events let a part notify parts that were created after it.
         localOnlyEntries.PollRequested += _poller.PollSoon;
         _roleManager.ViewEntered += _statusReporter.OnViewEntered;
         _roleManager.ViewEntered += _poller.ResetFailingTime;
@@ -232,9 +239,6 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>True if the node is stopping. Gateways then call another one. Any thread.</summary>
     public bool IsStopping => _roleChanges.IsStopping;
 
-    /// <summary>The reasons to doubt that the store is intact. Thread-safe.</summary>
-    internal IEnumerable<string> StoreWarnings => _roleManager.Scrubber.Warnings;
-
     /// <inheritdoc cref="ClusterObserver.OwnLimp"/>
     internal LimpingMaster? OwnLimp => _observer.OwnLimp;
 
@@ -316,8 +320,8 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <inheritdoc/>
     public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
         request.IsLarge
-            ? _primary.AskAsync(primary => primary.QueryAsync(request), CallTimeouts.LargeCommand, request)
-            : _primary.AskAsync(primary => primary.QueryAsync(request), _locator.Timeout);
+            ? _primaryClient.AskAsync(primary => primary.QueryAsync(request), CallTimeouts.LargeCommand, request)
+            : _primaryClient.AskAsync(primary => primary.QueryAsync(request), _locator.Timeout);
 
     /// <inheritdoc/>
     public ValueTask<PrefixDeleteResult> DeleteAsync(
@@ -334,14 +338,14 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
-        _primary.AskAsync(primary => primary.ListAsync(query), cancellationToken: cancellationToken);
+        _primaryClient.AskAsync(primary => primary.ListAsync(query), cancellationToken: cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
     ) =>
-        _primary.AskAsync(
+        _primaryClient.AskAsync(
             primary => primary.ReadChangesAsync(query),
             ChangesQuery.MaxWait + _context.Settings.ReplyTimeout,
             minEpoch: query.Since.TimelineBound.Epoch,
@@ -350,7 +354,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     /// <inheritdoc/>
     public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
-        _primary.AskAsync(
+        _primaryClient.AskAsync(
             primary => primary.CallBrokerAsync(request),
             PubSubBroker.MaxDrainTime + _context.Settings.ReplyTimeout
         );
@@ -397,22 +401,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>. Any thread.</summary>
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
 
-    /// <summary>Runs one tombstone collection now. For tests.</summary>
-    internal Task CollectTombstonesAsync() => _context.InvokeAsync(_cleanup.CollectTombstonesAsync);
-
-    /// <summary>Expires and purges idempotency records now. For tests.</summary>
-    internal Task PurgeIdempotencyRecordsAsync() =>
-        _context.InvokeAsync(async () =>
-        {
-            if (_roleManager.Primary is { } primary)
-            {
-                await primary.IdempotencyExpiry.ExpireAsync();
-            }
-
-            await _cleanup.PurgeIdempotencyRecordsAsync();
-        });
-
-    private ReadDispatcher CreateReadPath(PendingQueries queries, DatagramMonitor monitor, PeerFetcher fetcher)
+    private ReadDispatcher CreateReadDispatcher(PendingQueries queries, DatagramMonitor monitor, PeerFetcher fetcher)
     {
         TimeProvider time = _context.Time;
         var multiGets = new ConcurrencyLimiter(
@@ -428,7 +417,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _localLookup,
             _poller,
             new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher),
-            new SnapshotBatcher(_primary.AskForSnapshotAsync, Name, _locator.Timeout, time),
+            new SnapshotBatcher(_primaryClient.AskForSnapshotAsync, Name, _locator.Timeout, time),
             new MultiGet(Name, multiGets)
         );
     }

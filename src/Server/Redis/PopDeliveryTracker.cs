@@ -113,6 +113,7 @@ internal sealed class PopDeliveryTracker(
 
     private async Task<AckTrigger> WaitForTriggerAsync(Task<AckTrigger> trigger, ClientGroup group, long popAt)
     {
+        // The two waits add up to AckDelay. If the process stops, only the second one ends early.
         CancellationToken stopping = session.Services.Pops.Stopping;
         await trigger.WaitAsync(WaitTimes.AckDelayAtStop, Time).IgnoreFailure();
         await trigger.WaitAsync(WaitTimes.AckDelay - WaitTimes.AckDelayAtStop, Time, stopping).IgnoreFailure();
@@ -129,13 +130,14 @@ internal sealed class PopDeliveryTracker(
     private bool MustRequeue(AckTrigger trigger, ClientGroup group, long popAt, long previousPopAt) =>
         trigger switch
         {
+            // The worker asks for more, so it still works. Only a failure of this connection since the reply counts.
             AckTrigger.NextPop => session.LastFailure.Age(Time) <= Time.GetElapsedTime(popAt),
             AckTrigger.Time => HasFailed(group, popAt),
 
             // A busy worker notices a failure only after its previous job. It then closes without reading the reply.
             AckTrigger.ClosedByClient => HasFailed(group, previousPopAt)
                 || Affects(group.LastForcedDisconnect, previousPopAt),
-            _ => true,
+            _ => true, // the reply has not arrived, or this process has closed the connection
         };
 
     // A stall counts as a failure of all groups, because their commands may have timed out.

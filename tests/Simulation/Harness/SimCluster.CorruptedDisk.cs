@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Replication.Secondary;
+using Diststore.Tests.Common;
 
 namespace Diststore.Simulation.Harness;
 
@@ -53,7 +54,7 @@ internal sealed partial class SimCluster
         }
 
         _pump.Require(
-            !both || masters.All(static node => node.Node!.StoreWarnings.Any()),
+            !both || masters.All(static node => node.Node!.StoreWarnings().Any()),
             $"a master does not say that its store is not whole; {context}"
         );
         if (!both)
@@ -91,8 +92,8 @@ internal sealed partial class SimCluster
         foreach (SimNode node in Nodes)
         {
             _pump.Require(
-                !node.Node!.StoreWarnings.Any(),
-                $"{node.Name}: {string.Join("; ", node.Node.StoreWarnings)}; {context}"
+                !node.Node!.StoreWarnings().Any(),
+                $"{node.Name}: {string.Join("; ", node.Node.StoreWarnings())}; {context}"
             );
         }
     }

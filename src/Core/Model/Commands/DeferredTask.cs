@@ -8,7 +8,7 @@ namespace Diststore.Core.Model.Commands;
 /// <param name="State">The rest of the work, in a format of the <see cref="ICommandEngine"/>.</param>
 public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State)
 {
-    /// <summary>The time in which a pop must be acknowledged. See <see cref="TaskKind.RequeuePop"/>.</summary>
+    /// <summary>The time in which a node or gateway must acknowledge a pop, or extend its deadline.</summary>
     public static TimeSpan VisibilityTimeout { get; } = TimeSpan.FromSeconds(10);
 }
 
@@ -31,7 +31,7 @@ public enum TaskKind : byte
     /// <summary>Removes stale items from the index of a sorted set.</summary>
     CleanIndex = 3,
 
-    /// <summary>Puts back the elements of a pop that its client has not acknowledged.</summary>
+    /// <summary>Puts back the elements of a pop that its client's node or gateway has not acknowledged.</summary>
     RequeuePop = 4,
 }
 

@@ -8,8 +8,8 @@ namespace Diststore.Redis.Commands.Collections;
 
 /// <summary>
 /// An unacked pop is a <see cref="DeferredTask"/> with the elements that a blocking pop has taken. The node or gateway
-/// of the client acknowledges it when the reply has arrived. Otherwise the primary requeues the elements. So a node
-/// that dies causes a duplicate, and no loss.
+/// of the client acknowledges or requeues it, usually at the client's next blocking command or after a minute: see
+/// <c>PopDeliveryTracker</c>. If that process dies, the primary requeues the elements after the visibility timeout.
 /// </summary>
 internal static class UnackedPops
 {
@@ -19,7 +19,7 @@ internal static class UnackedPops
 
     private const int MaxPopsPerFlushStep = 4096;
 
-    // An extension rewrites the elements. So a larger pop gets one extension that outlasts its whole ack delay.
+    // An extension rewrites the elements. So a larger pop gets a long extension, which outlasts a usual ack delay.
     private const int MaxSmallPopBytes = 16 << 10;
     private static readonly TimeSpan LargePopExtension = TimeSpan.FromSeconds(70);
 

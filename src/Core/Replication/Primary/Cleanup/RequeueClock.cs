@@ -8,7 +8,11 @@ namespace Diststore.Core.Replication.Primary.Cleanup;
 /// Decides which unacked pops are due. Their deadlines count only the time in which this primary accepts writes,
 /// because only then can a process acknowledge a pop. Node scheduler only.
 /// </summary>
-internal sealed class RequeueClock(NodeContext context, LargeWriteSlot largeWrites, Func<PrimaryProblems> getProblems)
+internal sealed class RequeueClock(
+    NodeContext context,
+    LargeCommandSlot largeCommands,
+    Func<PrimaryProblems> getProblems
+)
 {
     private const PrimaryProblems LimitsOfSomeWrites =
         PrimaryProblems.QuotaReached | PrimaryProblems.DiskLow | PrimaryProblems.IdempotencyFull;
@@ -21,16 +25,16 @@ internal sealed class RequeueClock(NodeContext context, LargeWriteSlot largeWrit
     private TimeSpan _acceptingTime;
     private TimeSpan _lastCheckpoint = -MaxStep;
     private long _readAt = context.Timestamp;
-    private TimeSpan _largeWriteTime; // at the last reading
+    private TimeSpan _largeCommandTime; // at the last reading
     private DateTimeOffset? _dueThrough;
 
     /// <summary>Returns the time through which unacked pops are due; null if none is. Call it once a second.</summary>
     public DateTimeOffset? Read()
     {
-        TimeSpan largeWriteTime = largeWrites.TotalTime;
-        TimeSpan step = context.TimeSince(_readAt) - (largeWriteTime - _largeWriteTime);
+        TimeSpan largeCommandTime = largeCommands.TotalTime;
+        TimeSpan step = context.TimeSince(_readAt) - (largeCommandTime - _largeCommandTime);
         _readAt = context.Timestamp;
-        _largeWriteTime = largeWriteTime;
+        _largeCommandTime = largeCommandTime;
         if ((getProblems() & ~LimitsOfSomeWrites) == PrimaryProblems.None)
         {
             _acceptingTime += step < MaxStep ? step : MaxStep;

@@ -109,7 +109,7 @@ internal sealed class BatchEvaluator(
     /// Sets the <see cref="WaitingWrite.Evaluation"/> of the writes that fit into one batch. Returns null if this node
     /// may not order a batch.
     /// </summary>
-    public async ValueTask<EvaluatedBatch?> EvaluateAsync(List<WaitingWrite> writes, Func<bool> mayExtend)
+    public async ValueTask<EvaluatedBatch?> EvaluateAsync(List<WaitingWrite> writes, Func<bool> mayEvaluateLonger)
     {
         (Dictionary<string, KeyState> states, int fittingCount) = await BatchPlanner.ReadAsync(
             context.Store,
@@ -160,7 +160,7 @@ internal sealed class BatchEvaluator(
                 keys,
                 evaluator => builder.Evaluate(commands, evaluator),
                 handover.RunAsync,
-                mayExtend
+                mayEvaluateLonger
             );
         }
         else

@@ -12,12 +12,12 @@ namespace Diststore.Core.Replication.Primary.Evaluation;
 /// <param name="keys">The key space that the commands read and change.</param>
 /// <param name="context">The node's services. Only the thread-safe ones are used.</param>
 /// <param name="hasTimeLimit">False if all commands are known to be quick.</param>
-/// <param name="mayExtend">For a batch: returns true while no other request waits for it. Thread-safe.</param>
+/// <param name="mayEvaluateLonger">For a batch: returns true while no other request waits for it. Thread-safe.</param>
 internal sealed class PipelineEvaluator(
     KeySpace keys,
     NodeContext context,
     bool hasTimeLimit,
-    Func<bool>? mayExtend = null
+    Func<bool>? mayEvaluateLonger = null
 )
 {
     private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
@@ -41,7 +41,7 @@ internal sealed class PipelineEvaluator(
 
     private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= TimeLimit : keys.Work >= MaxUntimedWork;
 
-    private TimeSpan TimeLimit => mayExtend?.Invoke() == true ? MaxExtendedTime : MaxTime;
+    private TimeSpan TimeLimit => mayEvaluateLonger?.Invoke() == true ? MaxExtendedTime : MaxTime;
 
     private ICommandEngine Engine => context.Services.Commands!;
 
@@ -52,7 +52,7 @@ internal sealed class PipelineEvaluator(
         KeySpace keys,
         Action<PipelineEvaluator> evaluate,
         Func<Task>? handOver = null,
-        Func<bool>? mayExtend = null
+        Func<bool>? mayEvaluateLonger = null
     )
     {
         using IKeyReader snapshot = context.Store.OpenSnapshot();
@@ -66,7 +66,7 @@ internal sealed class PipelineEvaluator(
             await thread.RunAsync(Run, keys.Clock, handOver);
         }
 
-        void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true, mayExtend));
+        void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true, mayEvaluateLonger));
     }
 
     /// <summary>

@@ -23,6 +23,7 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
     /// <summary>True if the write will probably take long to evaluate.</summary>
     public bool IsSlow => ExpectedTime > TimeSpan.Zero;
 
+    /// <summary>True for a large command, which runs alone and never enters the <see cref="WriteQueue"/>.</summary>
     public bool IsLarge => request is CommandRequest { IsLarge: true };
 
     /// <inheritdoc cref="CommandRequest.ReservationId"/>
@@ -87,7 +88,7 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
     }
 
     /// <summary>Refuses a write that is not in the log, because a large command runs.</summary>
-    public Task<WriteReply> RefuseForLargeWrite(MasterView view)
+    public Task<WriteReply> RefuseForLargeCommand(MasterView view)
     {
         WriteReply busy = WriteReply.Failed(WriteOutcome.Busy, view, RefusalText.LargeWriteRuns);
         Answer(busy with { Result = busy.Result with { IsBehindLargeWrite = true } });

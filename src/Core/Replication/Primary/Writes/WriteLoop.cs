@@ -135,7 +135,7 @@ internal sealed class WriteLoop(
     {
         try
         {
-            return await evaluator.EvaluateAsync(writes, writeScheduler.MayExtendBatch);
+            return await evaluator.EvaluateAsync(writes, writeScheduler.MayEvaluateLonger);
         }
         catch (StoreFailedException)
         {

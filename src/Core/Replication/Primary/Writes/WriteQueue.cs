@@ -23,12 +23,10 @@ internal sealed class WriteQueue
     /// <summary>The maximum size of the waiting large and slow writes. The rest is reserved for small ones.</summary>
     public const long MaxLargeBytes = MaxBytes / 4 * 3;
 
-    /// <summary>The maximum size of one batch. Only a batch with a single write may be larger.</summary>
+    /// <summary>The size of a full batch. Its first write, a slow one and a reserved one can exceed it.</summary>
     public const int MaxBatchBytes = 1 << 20;
 
-    /// <summary>
-    /// The maximum number of keys that one batch reads. Only a batch with a single write may read more.
-    /// </summary>
+    /// <summary>The number of keys that a full batch reads, with the same exceptions.</summary>
     public const int MaxBatchKeys = 1024;
 
     // Writes that were taken for a batch and did not fit into it, or that go first. The next batch consists of only

@@ -10,7 +10,7 @@ using Diststore.Core.Replication.Primary.Evaluation;
 namespace Diststore.Core.Replication.Primary.Writes;
 
 /// <summary>
-/// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large write, or
+/// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large command, or
 /// a batch from the queue. Node scheduler only.
 /// </summary>
 internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
@@ -31,7 +31,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     private readonly CommitDelay _delay = new(context.Time);
     private readonly StarvationGuard _starvationGuard = new(context.Time);
     private List<WaitingWrite> _taken = []; // the last batch from the queue
-    private volatile bool _mayExtendBatch;
+    private volatile bool _mayEvaluateLonger;
     private Task _readingAhead = Task.CompletedTask;
     private TimeSpan _evaluationTime; // time spent on evaluating writes since the loop last waited
 
@@ -41,14 +41,14 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     private long _slowPauseBeganAt;
     private TimeSpan _slowPause;
 
-    public LargeWriteSlot Large { get; } = new(context);
+    public LargeCommandSlot Large { get; } = new(context);
 
     public bool HasWaitingWrite => !_queue.IsEmpty || Large.Write is not null;
 
     /// <summary>Returns true while no other write waits for the current batch. Thread-safe.</summary>
-    public bool MayExtendBatch() => _mayExtendBatch;
+    public bool MayEvaluateLonger() => _mayEvaluateLonger;
 
-    /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
+    /// <summary>Checks the epoch of a client's write, queues it, and returns its reply.</summary>
     public Task<WriteReply> WriteAsync(ForwardedWrite request, CancellationToken cancellationToken)
     {
         var write = new WaitingWrite(request.Request, context.Instruments)
@@ -87,7 +87,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
         if (Large.Write is not null)
         {
-            return write.RefuseForLargeWrite(primary.View);
+            return write.RefuseForLargeCommand(primary.View);
         }
 
         if (Large.MustWait(write))
@@ -109,7 +109,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             return write.Refuse(WriteOutcome.Busy, primary.View, "too many writes are waiting");
         }
 
-        _mayExtendBatch = false;
+        _mayEvaluateLonger = false;
         Wake();
         return write.Reply;
     }
@@ -155,7 +155,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
             if (primary.MayOrderWrites && Large.Write is { } large)
             {
-                BeginLargeWrite();
+                BeginLargeCommand();
                 return [large];
             }
 
@@ -183,10 +183,10 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
             }
         }
 
-        // The writes of a batch also wait for each other. Scripts may, because a job queue sends them on several
-        // connections.
+        // A longer evaluation delays all writes of the batch. So only a single pipeline gets more time, or a batch that
+        // has only scripts, because a job queue sends those on several connections.
         bool isOnePipeline = _taken is [{ Request: CommandRequest { Pipelines: [_] } }];
-        _mayExtendBatch = _queue.IsEmpty && (isOnePipeline || _taken.TrueForAll(HasOnlyScripts));
+        _mayEvaluateLonger = _queue.IsEmpty && (isOnePipeline || _taken.TrueForAll(HasOnlyScripts));
         return _taken;
     }
 
@@ -229,7 +229,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         }
     }
 
-    /// <summary>Empties the queue. Returns its writes, and the large write.</summary>
+    /// <summary>Empties the queue. Returns its writes, and the large command.</summary>
     public IEnumerable<WaitingWrite> TakeAll() =>
         Large.Write is { } large ? [.. _queue.TakeAll(), large] : _queue.TakeAll();
 
@@ -248,13 +248,13 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         _starvationGuard.End();
     }
 
-    // Refuses all queued writes. The large write runs even if its sender no longer waits. Otherwise a client whose
+    // Refuses all queued writes. The large command runs even if its sender no longer waits. Otherwise a client whose
     // timeout is shorter than the command could never complete it.
-    private void BeginLargeWrite()
+    private void BeginLargeCommand()
     {
         foreach (WaitingWrite write in _queue.TakeAll())
         {
-            write.RefuseForLargeWrite(primary.View);
+            write.RefuseForLargeCommand(primary.View);
         }
 
         Large.Begin();

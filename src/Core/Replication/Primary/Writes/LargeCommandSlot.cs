@@ -4,28 +4,29 @@ namespace Diststore.Core.Replication.Primary.Writes;
 /// Holds the one large command that may write at a time, and decides which other writes are refused for it. They are
 /// refused and not queued, so that their senders know that nothing was done. Node scheduler only.
 /// </summary>
-internal sealed class LargeWriteSlot(NodeContext context)
+internal sealed class LargeCommandSlot(NodeContext context)
 {
     // The pause is this many times longer after a command that has exceeded a limit, because its client will probably
     // repeat it, and it will fail again.
     private const int PauseFactorAtLimit = 10;
 
-    private long? _beganAt; // of the large write under way
+    private long? _beganAt; // of the large command under way
     private TimeSpan _finishedTime; // of all earlier ones
-    private long? _endedAt; // of the last large write
+    private long? _endedAt; // of the last large command
     private TimeSpan _pause; // after it
 
-    /// <summary>The large write that is next or under way; null if there is none.</summary>
+    /// <summary>The large command that is next or under way; null if there is none.</summary>
     public WaitingWrite? Write { get; set; }
 
-    /// <summary>The time of all large writes so far, in which other writes were refused.</summary>
+    /// <summary>The time of all large commands so far, in which other writes were refused.</summary>
     public TimeSpan TotalTime => _beganAt is { } beganAt ? _finishedTime + context.TimeSince(beganAt) : _finishedTime;
 
     /// <summary>
     /// Returns whether a write must wait for the pause after the last large one. A repeated request need not, because
     /// it may only ask for the outcome of the write that has caused the pause.
     /// </summary>
-    public bool MustWait(WaitingWrite write) => write.IsLarge && !write.Request.IsRepeat && HasEndedWithin(_pause);
+    public bool MustWait(WaitingWrite write) =>
+        write.IsLarge && !write.Request.IsRepeat && _endedAt is { } endedAt && context.TimeSince(endedAt) < _pause;
 
     /// <summary>Notes that the loop begins <see cref="Write"/>.</summary>
     public void Begin() => _beganAt = context.Timestamp;
@@ -53,6 +54,4 @@ internal sealed class LargeWriteSlot(NodeContext context)
 
         Write = null;
     }
-
-    private bool HasEndedWithin(TimeSpan time) => _endedAt is { } endedAt && context.TimeSince(endedAt) < time;
 }

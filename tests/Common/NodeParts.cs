@@ -1,0 +1,35 @@
+using System.Runtime.CompilerServices;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+
+namespace Diststore.Tests.Common;
+
+/// <summary>Reaches the private parts of a node, so that a test need not wait for their periods.</summary>
+internal static class NodeParts
+{
+    public static IEnumerable<string> StoreWarnings(this Node node) => RoleManagerOf(node).Scrubber.Warnings;
+
+    public static Task CollectTombstonesAsync(this Node node) =>
+        ContextOf(node).InvokeAsync(CleanupOf(node).CollectTombstonesAsync);
+
+    public static Task PurgeIdempotencyRecordsAsync(this Node node) =>
+        ContextOf(node)
+            .InvokeAsync(async () =>
+            {
+                if (RoleManagerOf(node).Primary is { } primary)
+                {
+                    await primary.IdempotencyExpiry.ExpireAsync();
+                }
+
+                await CleanupOf(node).PurgeIdempotencyRecordsAsync();
+            });
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_context")]
+    public static extern ref NodeContext ContextOf(Node node);
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_roleManager")]
+    public static extern ref RoleManager RoleManagerOf(Node node);
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_cleanup")]
+    private static extern ref PeriodicCleanup CleanupOf(Node node);
+}
