@@ -36,7 +36,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     {
         Finding[] found =
         [
-            .. (state.Findings ?? FindingsOfOlderServer(state)).Where(finding =>
+            .. (state.Findings ?? [new("the server is too old for this check", Critical: true)]).Where(finding =>
                 finding.ExpectedMasters is null || finding.ExpectedMasters == expected.Masters
             ),
         ];
@@ -63,17 +63,6 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     }
 
     private static string DescribeNodes(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";
-
-    // During an upgrade, a server that sends no findings can answer. Its cluster must not look healthy for that reason.
-    private static IEnumerable<Finding> FindingsOfOlderServer(ClusterState state)
-    {
-        if (state.WritesRefusedBecause is { } refusal)
-        {
-            yield return new($"writes are refused: {refusal}", Critical: true);
-        }
-
-        yield return new("versions differ, and the node that answered is too old for a full check");
-    }
 
     private static bool IsMissingMaster(ClusterState state, string name) =>
         state.Masters?.Missing.Any(node => node.Name == name) == true;

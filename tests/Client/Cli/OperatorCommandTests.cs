@@ -266,8 +266,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         var state = new ClusterState(Masters: null, Nodes: []);
         var expected = new ExpectedCluster(Masters: 1, Nodes: 0, NodeNames: []);
-        Assert.Equal(HealthLevel.Warning, Health.Of(state, expected).Level);
-        Assert.Equal(HealthLevel.Critical, Health.Of(state with { WritesRefusedBecause = "full" }, expected).Level);
+        Assert.Equal(HealthLevel.Critical, Health.Of(state, expected).Level);
     }
 
     [Fact]

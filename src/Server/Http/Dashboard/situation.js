@@ -9,13 +9,7 @@ const slowFsyncMs = 100;
 export const isSlow = process => process?.disk?.fsyncP99Ms > slowFsyncMs;
 
 /** Returns the findings that `diststore check` prints without options, when it expects two masters. */
-export const findingsOf = cluster =>
-  (cluster.findings ?? findingsOfOlderServer(cluster)).filter(finding => finding.expectedMasters !== 1);
-
-const findingsOfOlderServer = ({ writesRefusedBecause: reason }) => [
-  ...(reason ? [{ text: `writes are refused: ${reason}`, critical: true }] : []),
-  { text: 'versions differ, and the node that answered is too old for a full check' },
-];
+export const findingsOf = cluster => cluster.findings.filter(finding => finding.expectedMasters !== 1);
 
 /**
  * @param cluster the answer of `/v1/cluster`
