@@ -25,10 +25,10 @@ internal static class NodeParts
             });
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_context")]
-    public static extern ref NodeContext ContextOf(Node node);
+    private static extern ref NodeContext ContextOf(Node node);
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_roleManager")]
-    public static extern ref RoleManager RoleManagerOf(Node node);
+    private static extern ref RoleManager RoleManagerOf(Node node);
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_cleanup")]
     private static extern ref PeriodicCleanup CleanupOf(Node node);

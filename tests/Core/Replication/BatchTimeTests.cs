@@ -1,3 +1,4 @@
+using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
@@ -42,7 +43,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
         _evaluated++;
         if (_evaluated == _otherWriteArrivesAt)
         {
-            _otherWrite = SendAsync(new Write("key", [2]));
+            _otherWrite = SendAsync(Transaction.Of(new Write("key", [2])));
 
             // The node handles calls in their order, so it has queued the write when it answers the ping.
             _node.Api.Peer.PingAsync(write: false).GetAwaiter().GetResult();

@@ -93,7 +93,7 @@ internal sealed partial class SimCluster
         {
             _pump.Require(
                 !node.Node!.StoreWarnings().Any(),
-                $"{node.Name}: {string.Join("; ", node.Node.StoreWarnings())}; {context}"
+                $"{node.Name}: {string.Join("; ", node.Node!.StoreWarnings())}; {context}"
             );
         }
     }
