@@ -169,7 +169,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     )
     {
-        ChangesQuery limited = query with { Wait = LimitLongPollWait(query.Wait) };
+        ChangesQuery limited = query with { Wait = query.Wait.AtMost(MaxLongPollWait) };
         return _router.AskAsync(Destination.Primary, node => node.ReadChangesAsync(limited));
     }
 
@@ -177,7 +177,14 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
-    ) => await PollInvalidationsAsync(request with { Wait = LimitLongPollWait(request.Wait) }, GatewayTimeouts.Read);
+    ) =>
+        await PollInvalidationsAsync(
+            request with
+            {
+                Wait = request.Wait.AtMost(MaxLongPollWait),
+            },
+            GatewayTimeouts.Read
+        );
 
     /// <inheritdoc cref="Router{TNode}.PollInvalidationsAsync"/>
     public Task<GatewayInvalidationReply?> PollInvalidationsAsync(
@@ -188,8 +195,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     /// <inheritdoc/>
     public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         _router.AskAsync(Destination.Primary, node => node.CallBrokerAsync(request));
-
-    private static TimeSpan LimitLongPollWait(TimeSpan wait) => wait < MaxLongPollWait ? wait : MaxLongPollWait;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)

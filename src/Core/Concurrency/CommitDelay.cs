@@ -55,7 +55,7 @@ internal sealed class CommitDelay(TimeProvider time)
         _missing = writes - (writes / 10);
         _answeredAt = time.GetTimestamp();
         TimeSpan window = 0.75 * time.GetElapsedTime(beganAt, _answeredAt);
-        _window = window < MaxDelay ? window : MaxDelay;
+        _window = window.AtMost(MaxDelay);
     }
 
     /// <summary>Counts a write that has arrived. Returns true if it ends the delay.</summary>

@@ -220,7 +220,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             // Polls notice a lost primary first. But they also fail if it is only slow, so pings must fail too.
             TimeSpan ofPolls = _poller.FailingTime;
             TimeSpan ofPings = _observer.IsIsolated ? ofPolls : _observer.PrimarySilence;
-            return ofPolls < ofPings ? ofPolls : ofPings;
+            return ofPolls.AtMost(ofPings);
         }
     }
 

@@ -1,4 +1,5 @@
 using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
@@ -25,7 +26,7 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
             // With a retention below MaxCleanupPeriod, the cleanup runs more often. Otherwise tombstones would stay
             // much longer than the retention.
             TimeSpan retention = context.ClusterSettings.TombstoneRetention;
-            await context.Delay(retention < MaxCleanupPeriod ? retention : MaxCleanupPeriod);
+            await context.Delay(retention.AtMost(MaxCleanupPeriod));
             cache.DropExpired();
             await CollectTombstonesAsync();
         }

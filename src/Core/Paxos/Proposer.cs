@@ -1,3 +1,5 @@
+using Diststore.Core.Concurrency;
+
 namespace Diststore.Core.Paxos;
 
 /// <summary>
@@ -94,7 +96,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
             if (result is RoundResult.Preempted or RoundResult.NoQuorum)
             {
                 await Task.Delay(pause * context.Random.NextDouble(), context.Time);
-                pause = pause * 2 < MaxPause ? pause * 2 : MaxPause;
+                pause = (pause * 2).AtMost(MaxPause);
             }
 
             // The next attempt looks for the voters only if they were silent, because the search waits for each one.

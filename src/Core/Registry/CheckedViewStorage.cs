@@ -10,46 +10,34 @@ namespace Diststore.Core.Registry;
 /// the registry's recent reads, because each node asks for a check every second. A write also stores the committed
 /// position, so the stored content can change although the view stays the same. Registry scheduler only.
 /// </summary>
-internal sealed class CheckedViewStorage
+/// <param name="storage">The storage.</param>
+/// <param name="getCommitted">Returns the newest committed position that the registry knows.</param>
+/// <param name="time">The clock.</param>
+/// <param name="log">The log.</param>
+internal sealed class CheckedViewStorage(
+    IViewStorage storage,
+    Func<CommittedLog?> getCommitted,
+    TimeProvider time,
+    MasterRegistryLog log
+)
 {
     private static readonly TimeSpan CheckPeriod = TimeSpan.FromMilliseconds(750);
 
     // Checks store a new committed position at most this often, because new content costs each voter an fsync.
     private static readonly TimeSpan CommittedPositionPeriod = TimeSpan.FromSeconds(5);
 
-    private readonly IViewStorage _storage;
-    private readonly Func<CommittedLog?> _getCommitted;
-    private readonly TimeProvider _time;
-    private readonly MasterRegistryLog _log;
-    private readonly SingleFlight<StorageReport> _checks;
     private (StoredView Stored, long SentAt)? _lastRead;
     private long? _lastWriteEndedAt;
     private long? _positionStoredAt; // when a check last stored a new committed position
     private bool _lastWriteFailed;
 
-    /// <param name="storage">The storage.</param>
-    /// <param name="getCommitted">Returns the newest committed position that the registry knows.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="log">The log.</param>
-    public CheckedViewStorage(
-        IViewStorage storage,
-        Func<CommittedLog?> getCommitted,
-        TimeProvider time,
-        MasterRegistryLog log
-    )
-    {
-        _storage = storage;
-        _getCommitted = getCommitted;
-        _time = time;
-        _log = log;
-        _checks = new SingleFlight<StorageReport>(CheckOnceAsync);
-    }
+    private SingleFlight<StorageReport> Checks => field ??= new(CheckOnceAsync);
 
     /// <summary>Reads the stored view. Throws if the storage cannot be read.</summary>
     public async Task<StoredView> ReadAsync()
     {
-        long sentAt = _time.GetTimestamp();
-        StoredView stored = await _storage.ReadAsync();
+        long sentAt = time.GetTimestamp();
+        StoredView stored = await storage.ReadAsync();
         _lastRead = (stored, sentAt);
         return stored;
     }
@@ -96,7 +84,7 @@ internal sealed class CheckedViewStorage
     /// Returns the view that was stored at some time within the last <see cref="CheckPeriod"/>, and whether the storage
     /// accepts writes. Throws if the storage cannot be read.
     /// </summary>
-    public Task<StorageReport> CheckAsync() => _checks.NextAsync();
+    public Task<StorageReport> CheckAsync() => Checks.NextAsync();
 
     private async Task<StorageReport> CheckOnceAsync()
     {
@@ -118,12 +106,12 @@ internal sealed class CheckedViewStorage
                 bool isWritten = await WriteAsync(stored, view, committed);
                 if (isWritten && committed != stored.Committed)
                 {
-                    _positionStoredAt = _time.GetTimestamp();
+                    _positionStoredAt = time.GetTimestamp();
                 }
             }
             catch (Exception exception)
             {
-                _log.StorageFailed(exception.Message);
+                log.StorageFailed(exception.Message);
                 return new StorageReport(view, IsWritable: false);
             }
         }
@@ -138,22 +126,22 @@ internal sealed class CheckedViewStorage
             return null;
         }
 
-        return _time.GetElapsedTime(last.SentAt) < CheckPeriod ? last.Stored : null;
+        return time.GetElapsedTime(last.SentAt) < CheckPeriod ? last.Stored : null;
     }
 
     // True if `period` has passed since the timestamp `since`, or if there is no such timestamp.
-    private bool HasPassed(TimeSpan period, long? since) => since is not { } at || _time.GetElapsedTime(at) >= period;
+    private bool HasPassed(TimeSpan period, long? since) => since is not { } at || time.GetElapsedTime(at) >= period;
 
     private CommittedLog? NewestCommitted(StoredView stored, MasterView view) =>
-        CommittedLog.Newest(view.Timeline, stored.Committed, _getCommitted());
+        CommittedLog.Newest(view.Timeline, stored.Committed, getCommitted());
 
     private async Task<bool> WriteAsync(StoredView read, MasterView next, CommittedLog? committed)
     {
         try
         {
-            bool isReplaced = await _storage.TryReplaceAsync(read, next, committed);
+            bool isReplaced = await storage.TryReplaceAsync(read, next, committed);
             _lastWriteFailed = false;
-            _log.StorageRecovered();
+            log.StorageRecovered();
             return isReplaced;
         }
         catch (Exception)
@@ -163,7 +151,7 @@ internal sealed class CheckedViewStorage
         }
         finally
         {
-            _lastWriteEndedAt = _time.GetTimestamp();
+            _lastWriteEndedAt = time.GetTimestamp();
         }
     }
 }

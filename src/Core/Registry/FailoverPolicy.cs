@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -107,7 +108,7 @@ internal static class FailoverPolicy
     {
         Maintenance? planned = Maintenance.All(view.Maintenance).FirstOrDefault(one => one.StoreId == master.StoreId);
         TimeSpan maintenance = planned is null ? TimeSpan.Zero : detector.RemainingTime(planned);
-        TimeSpan duration = maintenance > settings.RestartGrace ? maintenance : settings.RestartGrace;
+        TimeSpan duration = maintenance.AtLeast(settings.RestartGrace);
         if (duration <= TimeSpan.Zero || !view.OtherInSync)
         {
             return null;

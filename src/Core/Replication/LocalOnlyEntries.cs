@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
@@ -138,10 +139,8 @@ internal sealed class LocalOnlyEntries(NodeContext context)
             return longestWait;
         }
 
-        return Min(longestWait, ReportLifetime - context.TimeSince(informedAt));
+        return longestWait.AtMost(ReportLifetime - context.TimeSince(informedAt));
     }
-
-    private static TimeSpan Min(TimeSpan left, TimeSpan right) => left < right ? left : right;
 
     private async Task WaitUntilVisibleToReadsAsync()
     {
@@ -152,12 +151,12 @@ internal sealed class LocalOnlyEntries(NodeContext context)
 
         // The wait gets shorter once the primary is informed, so the loop checks often. Nothing extends the wait,
         // because "none" is not reported while a put is waiting.
-        TimeSpan checkPause = Min(ReportLifetime / 8, MaxCheckPause);
+        TimeSpan checkPause = (ReportLifetime / 8).AtMost(MaxCheckPause);
         TimeSpan remaining = RemainingWait();
         while (remaining > TimeSpan.Zero)
         {
             // Timers round down to whole milliseconds, so a shorter delay would not wait at all.
-            await context.Delay(Min(remaining, checkPause) + TimerResolution);
+            await context.Delay(remaining.AtMost(checkPause) + TimerResolution);
             remaining = RemainingWait();
         }
     }

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
@@ -79,7 +80,7 @@ public sealed record NodeSettings : IClusterSettings
     /// The time for which a node waits for the primary's answer to a write. It is long enough for the primary to drop a
     /// lost secondary and continue alone, unless <see cref="MaxWriteTimeout"/> cuts it short.
     /// </summary>
-    internal TimeSpan WriteTimeout => 4 * ReplyTimeout < MaxWriteTimeout ? 4 * ReplyTimeout : MaxWriteTimeout;
+    internal TimeSpan WriteTimeout => (4 * ReplyTimeout).AtMost(MaxWriteTimeout);
 
     /// <summary>Makes a write end before the call that carries it, so that its sender still gets the answer.</summary>
     internal TimeSpan MaxWriteTimeout { get; init; } = 0.9 * CallTimeouts.LimitTime;
@@ -98,7 +99,7 @@ public sealed record NodeSettings : IClusterSettings
     /// <see cref="MaxStaleness"/>, but is at most one second, because a put of a local-only entry may have to wait
     /// until no reader relies on the report.
     /// </summary>
-    internal TimeSpan MaxLocalOnlyStaleness => MaxStaleness < MaxLocalOnlyBound ? MaxStaleness : MaxLocalOnlyBound;
+    internal TimeSpan MaxLocalOnlyStaleness => MaxStaleness.AtMost(MaxLocalOnlyBound);
 
     private static TimeSpan MaxLocalOnlyBound { get; } = TimeSpan.FromSeconds(1);
 

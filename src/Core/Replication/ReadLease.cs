@@ -13,7 +13,7 @@ namespace Diststore.Core.Replication;
 /// The lease assumes that the rates of two clocks differ by less than a fifth, and that no machine's clock stands
 /// still while other machines run.
 /// </remarks>
-internal sealed class ReadLease
+internal sealed class ReadLease(NodeContext context, ViewTracker views, Func<Task<bool>> verifyPrimary)
 {
     /// <summary>The duration at the primary, from the moment at which it sent the confirmed message.</summary>
     public static readonly TimeSpan Duration = TimeSpan.FromMilliseconds(200);
@@ -21,40 +21,30 @@ internal sealed class ReadLease
     /// <summary>The duration at the replica, from its confirmation. The margin is for the clocks' rates.</summary>
     public static readonly TimeSpan DurationAtReplica = 1.25 * Duration;
 
-    private readonly NodeContext _context;
-    private readonly ViewTracker _views;
-    private readonly Func<Task<bool>> _verifyPrimary; // extends the lease if it succeeds
     private volatile HeldLease? _held; // null while this node holds no read lease
     private int _isRenewing; // 1 while a renewal is under way; interlocked
-    private FreshnessTimestamp _lastGrantedAt;
 
-    public ReadLease(NodeContext context, ViewTracker views, Func<Task<bool>> verifyPrimary)
-    {
-        _context = context;
-        _views = views;
-        _verifyPrimary = verifyPrimary;
-
-        // This node may have granted a read lease just before it restarted. A node persists a view before it acts in
-        // that view, so a store without a view has granted none.
-        bool mayHaveGranted = context.State.View is not null;
-        _lastGrantedAt = mayHaveGranted ? FreshnessTimestamp.Now(context.Time) : FreshnessTimestamp.Never;
-    }
+    // This node may have granted a read lease just before it restarted. A node persists a view before it acts in that
+    // view, so a store without a view has granted none.
+    private FreshnessTimestamp _lastGrantedAt = context.State.View is null
+        ? FreshnessTimestamp.Never
+        : FreshnessTimestamp.Now(context.Time);
 
     /// <summary>
     /// Records that this node confirms the primary's epoch. Call it after the epoch check, with no await in between.
     /// </summary>
-    public void Grant() => _lastGrantedAt = FreshnessTimestamp.Now(_context.Time);
+    public void Grant() => _lastGrantedAt = FreshnessTimestamp.Now(context.Time);
 
     /// <summary>Waits until no former primary can hold a read lease that this node has granted.</summary>
     public async Task WaitUntilGrantsHaveEndedAsync()
     {
         // A timer can fire early, so the clock decides.
-        TimeSpan age = _lastGrantedAt.Age(_context.Time);
+        TimeSpan age = _lastGrantedAt.Age(context.Time);
         while (age < DurationAtReplica)
         {
             TimeSpan left = DurationAtReplica - age;
-            await _context.Delay(left + TimeSpan.FromMilliseconds(1));
-            age = _lastGrantedAt.Age(_context.Time);
+            await context.Delay(left + TimeSpan.FromMilliseconds(1));
+            age = _lastGrantedAt.Age(context.Time);
         }
     }
 
@@ -81,12 +71,12 @@ internal sealed class ReadLease
     /// </summary>
     public bool IsHeldIn(MasterView view)
     {
-        if (_held is not { } held || !ReferenceEquals(held.View, view) || !_views.IsNewest(view))
+        if (_held is not { } held || !ReferenceEquals(held.View, view) || !views.IsNewest(view))
         {
             return false;
         }
 
-        TimeSpan age = held.Start.Age(_context.Time);
+        TimeSpan age = held.Start.Age(context.Time);
         if (age >= Duration)
         {
             return false;
@@ -94,17 +84,17 @@ internal sealed class ReadLease
 
         if (age >= Duration / 2 && Interlocked.Exchange(ref _isRenewing, 1) == 0)
         {
-            _context.Supervise(_context.InvokeAsync(RenewAsync));
+            context.Supervise(context.InvokeAsync(RenewAsync));
         }
 
         return true;
     }
 
-    private async Task<bool> RenewAsync()
+    private async Task RenewAsync()
     {
         try
         {
-            return await _verifyPrimary();
+            await verifyPrimary(); // extends the lease if it succeeds
         }
         finally
         {

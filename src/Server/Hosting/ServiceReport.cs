@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
+using Diststore.Core.Concurrency;
 using Microsoft.Extensions.Hosting.Systemd;
 using Notification = Microsoft.Extensions.Hosting.Systemd.ServiceState;
 
@@ -128,7 +129,7 @@ public sealed class ServiceReport(
                 // A failed notification is repeated soon. Waiting another full period would reach the watchdog's
                 // timeout, which is two periods.
                 bool isSent = TryNotify("WATCHDOG=1");
-                TimeSpan retryDelay = period < ShortPeriod ? period : ShortPeriod;
+                TimeSpan retryDelay = period.AtMost(ShortPeriod);
                 await Task.Delay(isSent ? period : retryDelay, time, stop);
             }
         }

@@ -190,33 +190,21 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         StoreState state = rocksDb.StateOf(snapshot);
         RocksDbReadOptions options = ScanOptions(snapshot);
         EpochHistory epochs = EpochsOf(options);
-
-        // Rows above the applied position are left out, because they belong to a learner's unfinished sync.
         long appliedSequence = state.Applied.Sequence;
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, snapshot);
-        for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
+        foreach (IndexedChange change in ChangesBetween(since, appliedSequence, snapshot))
         {
-            var indexKey = new RowReader(rows.Key);
-            long sequence = indexKey.Long();
-            if (sequence > appliedSequence)
-            {
-                break;
-            }
-
             hasMore = entries.Count > 0 && pageBytes >= maxBytes;
             if (hasMore)
             {
                 break;
             }
 
-            // In an index, the key of a row ends with the key of the entry.
-            string key = RowFormat.DecodeText(indexKey.Rest);
-            Entry? entry = entryRows.Read(key, indexKey.Rest, options);
+            Entry? entry = entryRows.Read(change.Key, RowFormat.EncodeKey(change.Key), options);
             if (entry is null)
             {
                 throw rocksDb.Fail(
                     "reading changes",
-                    $"the change index names '{SystemKeys.NameOf(key)}', which has no entry",
+                    $"the change index names '{SystemKeys.NameOf(change.Key)}', which has no entry",
                     isDamage: true
                 );
             }
@@ -247,24 +235,16 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         StoreState state = rocksDb.StateOf(snapshot);
         EpochHistory epochs = EpochsOf(ScanOptions(snapshot));
         long appliedSequence = state.Applied.Sequence;
-        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, snapshot);
-        for (SeekFirstChangeAfter(rows, since); since < appliedSequence && rows.IsValid; rows.Next())
+        foreach (IndexedChange change in ChangesBetween(since, appliedSequence, snapshot))
         {
-            var indexKey = new RowReader(rows.Key);
-            long sequence = indexKey.Long();
-            if (sequence > appliedSequence)
-            {
-                break;
-            }
-
             hasMore = found.Count >= maxRows || pageBytes >= ChangeIndexPage.MaxBytes;
             if (hasMore)
             {
                 break;
             }
 
-            found.Add(new IndexedChange(sequence, RowFormat.DecodeText(indexKey.Rest)));
-            pageBytes += sizeof(char) * found[^1].Key.Length;
+            found.Add(change);
+            pageBytes += sizeof(char) * change.Key.Length;
         }
 
         long through = hasMore ? found[^1].Sequence : appliedSequence;
@@ -459,8 +439,23 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
 
     private static RocksDbReadOptions ScanOptions(Snapshot snapshot) => new(snapshot, fillCache: false);
 
-    private static void SeekFirstChangeAfter(RowIterator rows, long since) =>
-        SeekNumber(rows, since < 0 ? 0 : since + 1);
+    // Rows above the applied sequence are left out, because they belong to a learner's unfinished sync.
+    private IEnumerable<IndexedChange> ChangesBetween(long since, long applied, Snapshot snapshot)
+    {
+        using RowIterator rows = rocksDb.Scan(ColumnFamily.Changes, snapshot);
+        for (SeekNumber(rows, since < 0 ? 0 : since + 1); since < applied && rows.IsValid; rows.Next())
+        {
+            // In an index, the key of a row ends with the key of the entry.
+            var indexKey = new RowReader(rows.Key);
+            long sequence = indexKey.Long();
+            if (sequence > applied)
+            {
+                break;
+            }
+
+            yield return new(sequence, RowFormat.DecodeText(indexKey.Rest));
+        }
+    }
 
     // Seeks in an index whose keys begin with a sequence.
     private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);

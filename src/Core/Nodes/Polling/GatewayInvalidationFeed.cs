@@ -82,13 +82,14 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     /// </summary>
     public async Task<GatewayInvalidationReply?> HandleAsync(GatewayInvalidationRequest request)
     {
-        TimeSpan wait = LimitToMaxWait(request.Wait);
+        TimeSpan wait = request.Wait.AtMost(GatewayInvalidationRequest.MaxWait);
+        TimeSpan replyTimeout = request.MaxAge.AtMost(GatewayInvalidationRequest.MaxWait);
 
         // Forwards the poll to the primary. This node's InvalidationPoller still polls too, so the node stays fresh and
         // notices a failed primary without this call.
         if (request.IsForPrimary && roleManager.Views.Active is { } view && view.Primary.Name != context.Name)
         {
-            TimeSpan timeout = wait + LimitToMaxWait(request.MaxAge);
+            TimeSpan timeout = wait + replyTimeout;
             var reply = await context.CallAsync(view.Primary.Name, node => node.Primary.PollAsync(request), timeout);
             return reply?.Value;
         }
@@ -114,8 +115,7 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
             // The data is older than the gateway wants, so this node polls the primary first. GatewayInvalidationPoller
             // allows roughly request.MaxAge for a reply, so this node waits only half as long. A reply with old data is
             // better than a timeout, after which the gateway would poll another node.
-            TimeSpan refreshTimeout = LimitToMaxWait(request.MaxAge) / 2;
-            await Task.WhenAny(poller.RefreshAsync(), Task.Delay(refreshTimeout, context.Time));
+            await Task.WhenAny(poller.RefreshAsync(), Task.Delay(replyTimeout / 2, context.Time));
         }
 
         if (DataAge is not { } age)
@@ -129,9 +129,6 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
         var lastInvalidation = new InvalidationNumber(context.Self.IncarnationId, _lastInvalidationNumber);
         return new GatewayInvalidationReply(page, lastInvalidation, isBusy);
     }
-
-    private static TimeSpan LimitToMaxWait(TimeSpan time) =>
-        time < GatewayInvalidationRequest.MaxWait ? time : GatewayInvalidationRequest.MaxWait;
 
     private bool HasAllChanges(GatewayInvalidationRequest request) =>
         PositionOf(request)?.Sequence >= roleManager.Changes.End.Sequence && CountMissedInvalidations(request) == 0;

@@ -47,15 +47,11 @@ internal sealed class GatewayInvalidationPoller(
     private TimeSpan MaxNodeDataAge => stalenessBound / NodeDataAgeDivisor;
 
     // How long the node may delay its reply while there are no changes.
-    private TimeSpan PollWait =>
-        stalenessBound / PollWaitDivisor < GatewayInvalidationRequest.MaxWait
-            ? stalenessBound / PollWaitDivisor
-            : GatewayInvalidationRequest.MaxWait;
+    private TimeSpan PollWait => (stalenessBound / PollWaitDivisor).AtMost(GatewayInvalidationRequest.MaxWait);
 
     // The time that a reply may take in addition to the poll's wait. GatewayInvalidationFeed.HandleAsync assumes this
     // timeout when the node has to poll the primary.
-    private TimeSpan ReplyTimeout =>
-        new(Math.Clamp(MaxNodeDataAge.Ticks, MinReplyTimeout.Ticks, MaxReplyTimeout.Ticks));
+    private TimeSpan ReplyTimeout => MaxNodeDataAge.AtLeast(MinReplyTimeout).AtMost(MaxReplyTimeout);
 
     /// <summary>Polls until it is cancelled.</summary>
     /// <exception cref="OperationCanceledException">It was cancelled.</exception>

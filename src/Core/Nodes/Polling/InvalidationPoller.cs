@@ -56,7 +56,7 @@ internal sealed class InvalidationPoller(
                 return MinReplyTimeout;
             }
 
-            return third < context.Settings.ReplyTimeout ? third : context.Settings.ReplyTimeout;
+            return third.AtMost(context.Settings.ReplyTimeout);
         }
     }
 

@@ -184,7 +184,7 @@ internal sealed class CachedReads(
         if (!options.IsStrong && !options.OnlyIfCached && FindRequiredMaxAge(keys, results, options) is { } maxAge)
         {
             sentAt = time.GetTimestamp();
-            results = await read(options with { MaxAge = maxAge < stalenessBound ? maxAge : stalenessBound });
+            results = await read(options with { MaxAge = maxAge.AtMost(stalenessBound) });
         }
 
         // The age counts from the time at which the request was sent.

@@ -202,7 +202,7 @@ internal sealed class ReadPath(
         TimeSpan defaultMaxAge = includesLocalOnly ? MaxLocalOnlyListAge : StalenessBound;
         return new FetchRequest(
             key,
-            MaxAge: readBound < defaultMaxAge ? readBound : defaultMaxAge,
+            MaxAge: readBound.AtMost(defaultMaxAge),
             IsStrong: options.IsStrong || readBound < StalenessBound,
             options.MinSequence,
             IncludesLocalHolders: includesLocalOnly

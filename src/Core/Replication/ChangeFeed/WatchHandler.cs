@@ -54,7 +54,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryState primary, Re
             return Gone;
         }
 
-        TimeSpan wait = query.Wait < ChangesQuery.MaxWait ? query.Wait : ChangesQuery.MaxWait;
+        TimeSpan wait = query.Wait.AtMost(ChangesQuery.MaxWait);
         long started = context.Timestamp;
         ResumeToken token = query.Since; // the log up to this resume token was scanned without a match
         while (true)

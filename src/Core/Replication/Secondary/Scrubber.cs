@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -138,7 +139,7 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 
             // The step takes CpuShare of the time, and the pause the rest: at 1 %, the pause is 99 times as long.
             TimeSpan pause = time.GetElapsedTime(startedAt) * ((1 / CpuShare) - 1);
-            await delay(pause > MinPause ? pause : MinPause);
+            await delay(pause.AtLeast(MinPause));
         }
 
         return result;

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
@@ -108,8 +109,8 @@ internal sealed class ChangeStream(
         if (isLive)
         {
             TimeSpan untilHeartbeat = options.ChangeHeartbeat - time.GetElapsedTime(_lastSentAt);
-            timeout = untilHeartbeat > MinTimeout ? untilHeartbeat : MinTimeout;
-            wait = timeout < ChangesQuery.MaxWait ? timeout : ChangesQuery.MaxWait;
+            timeout = untilHeartbeat.AtLeast(MinTimeout);
+            wait = timeout.AtMost(ChangesQuery.MaxWait);
         }
 
         long startedAt = time.GetTimestamp();

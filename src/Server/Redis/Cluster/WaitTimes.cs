@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 
 namespace Diststore.Server.Redis.Cluster;
@@ -71,5 +72,5 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     /// <summary>
     /// The longest wait of a command for any reason. It outlasts a large command and the pause after it.
     /// </summary>
-    public TimeSpan MaxWait => 2 * MaxCommandTime > FailoverTimeout ? 2 * MaxCommandTime : FailoverTimeout;
+    public TimeSpan MaxWait => (2 * MaxCommandTime).AtLeast(FailoverTimeout);
 }

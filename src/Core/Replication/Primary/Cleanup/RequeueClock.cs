@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Replication.Primary.Writes;
@@ -37,7 +38,7 @@ internal sealed class RequeueClock(
         _largeCommandTime = largeCommandTime;
         if ((getProblems() & ~LimitsOfSomeWrites) == PrimaryProblems.None)
         {
-            _acceptingTime += step < MaxStep ? step : MaxStep;
+            _acceptingTime += step.AtMost(MaxStep);
         }
 
         DateTimeOffset now = context.UtcNow;

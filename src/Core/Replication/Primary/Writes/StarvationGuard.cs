@@ -1,3 +1,5 @@
+using Diststore.Core.Concurrency;
+
 namespace Diststore.Core.Replication.Primary.Writes;
 
 /// <summary>
@@ -50,7 +52,7 @@ internal sealed class StarvationGuard(TimeProvider time)
         if (_owner is not null)
         {
             TimeSpan pause = PauseFactor * time.GetElapsedTime(_changedAt);
-            _pause = pause < MaxPause ? pause : MaxPause;
+            _pause = pause.AtMost(MaxPause);
             _owner = null;
             _changedAt = time.GetTimestamp();
         }

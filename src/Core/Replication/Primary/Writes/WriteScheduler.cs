@@ -311,7 +311,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
         {
             _slowPauseBeganAt = context.Timestamp;
             TimeSpan maxPause = CommandLimits.Normal.Time;
-            _slowPause = elapsed < maxPause ? elapsed : maxPause; // the process may have been paused
+            _slowPause = elapsed.AtMost(maxPause); // the process may have been paused
         }
     }
 }
