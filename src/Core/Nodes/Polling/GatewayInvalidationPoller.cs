@@ -7,8 +7,8 @@ namespace Diststore.Core.Nodes.Polling;
 
 /// <summary>
 /// Keeps a gateway's local cache fresh: polls a node for changes. The node delays its reply until the next change, for
-/// at most a quarter of the staleness bound. So the gateway learns of changes within milliseconds. The cache is current
-/// as of the time at which the poll was <em>sent</em>, minus the age of the node's data in the reply.
+/// at most a quarter of the staleness bound. So a cache that is in use learns of changes within milliseconds. It is
+/// current as of the time at which the poll was <em>sent</em>, minus the age of the node's data in the reply.
 /// </summary>
 /// <param name="cache">The local cache.</param>
 /// <param name="stalenessBound">The maximum age of a cached entry.</param>

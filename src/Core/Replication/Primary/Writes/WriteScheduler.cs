@@ -45,7 +45,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 
     public bool HasWaitingWrite => !_queue.IsEmpty || Large.Write is not null;
 
-    /// <summary>Returns true while no other write waits for the current batch. Thread-safe.</summary>
+    /// <summary>Returns whether the current batch may take more time. A queued write ends that. Thread-safe.</summary>
     public bool MayEvaluateLonger() => _mayEvaluateLonger;
 
     /// <summary>Checks the epoch of a client's write, queues it, and returns its reply.</summary>
