@@ -7,14 +7,11 @@ element=$(printf 'element%.0s' {1..10})
 
 # build_old_package: builds the commit that froze the formats with its own script, and sets old_package.
 build_old_package() {
-  local root=${folder%/*} commit raised
+  local root=${folder%/*} commit
   [[ $(git -C "$root" rev-parse --is-shallow-repository) == false ]] ||
     fail "the upgrade test needs the whole history. Run 'git fetch --unshallow' in a clone, or set OLD_PACKAGE"
   commit=$(git -C "$root" log -1 --format=%H -- "$frozen")
   [[ $commit ]] || fail "no commit has $frozen. Commit it, or set OLD_PACKAGE"
-  # No rolling upgrade crosses a change of the protocol number.
-  raised=$(git -C "$root" log -1 --format=%H -G'const ushort CurrentProtocol' "$commit..HEAD" -- src)
-  commit=${raised:-$commit}
   step "building $commit, the oldest that must run beside this one"
   git clone --quiet --no-checkout "$root" "$work/old"
   git -C "$work/old" checkout --quiet --detach "$commit"

@@ -3,19 +3,26 @@ namespace Diststore.Tests.Common;
 /// <summary>The samples in <c>tests/Frozen</c>. A release wrote them, and later releases must read them.</summary>
 internal static class FrozenFiles
 {
-    private const string Release = "0.3";
+    public const string Release = "0.3";
+
+    /// <summary>The first candidate. It had an earlier protocol, and its cluster kept no configuration.</summary>
+    public const string FirstCandidate = "0.3-rc1";
+
+    /// <summary>The releases whose data folders and backups must open.</summary>
+    public static TheoryData<string> All => [FirstCandidate, Release];
 
     /// <summary>True if <c>tests/Frozen/record.sh</c> runs the tests, which then write the samples first.</summary>
     public static bool IsRecording => Environment.GetEnvironmentVariable("DISTSTORE_FREEZE") == "1";
 
     /// <summary>Returns the path of a sample.</summary>
-    public static string PathOf(string name) => Path.Combine(Programs.Root(), "tests", "Frozen", Release, name);
+    public static string PathOf(string name, string release = Release) =>
+        Path.Combine(Programs.Root(), "tests", "Frozen", release, name);
 
     /// <summary>Returns a copy of a sample's folder, which a test may change.</summary>
-    public static TempDirectory Copy(string name)
+    public static TempDirectory Copy(string name, string release = Release)
     {
         var copy = new TempDirectory();
-        foreach (string file in Directory.GetFiles(PathOf(name)))
+        foreach (string file in Directory.GetFiles(PathOf(name, release)))
         {
             File.Copy(file, copy[Path.GetFileName(file)]);
         }

@@ -8,19 +8,6 @@ namespace Diststore.Grains.Tests;
 /// </summary>
 public sealed class WireSchemaTests
 {
-    // The beginnings of the frozen lines that protocol 3 has dropped. Its nodes refuse those of the frozen release.
-    private static readonly string[] Dropped =
-    [
-        "call inv.GrainRef.diststore.IMembersGrain.Poll(System.Int64, System.Nullable<System.Int64>)",
-        "member diststore.gatewaystatus 4 RequiresToken",
-        "member diststore.gatewaystatus 7 TokensDigest",
-        "member diststore.nodedetails 8 TokensDigest",
-        "member diststore.nodestatus 11 TokensDigest",
-        "member diststore.nodestatus 9 RequiresToken",
-        "member diststore.pingreply 21 RequiresToken",
-        "member diststore.responderstate 5 NodesWithTokens",
-    ];
-
     [Fact]
     public void The_wire_schema_is_the_recorded_one()
     {
@@ -60,13 +47,9 @@ public sealed class WireSchemaTests
             );
         }
 
-        // These members have new names. Only their ids travel.
-        string[] frozen = File.ReadAllText(file)
-            .Replace("commandrequest 6 TurnId:", "commandrequest 6 ReservationId:", StringComparison.Ordinal)
-            .Replace("diskreport 1 IsInAllowance:", "diskreport 1 IsInGracePeriod:", StringComparison.Ordinal)
-            .Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries);
+        string[] frozen = File.ReadAllLines(file);
         Assert.True(frozen.Length > 300, $"only {frozen.Length} lines are frozen");
-        string[] lost = [.. frozen.Except(current).Where(static line => !Dropped.Contains(line.Split(':')[0]))];
+        string[] lost = [.. frozen.Except(current)];
         Assert.True(
             lost.Length == 0,
             "Nodes of an earlier release need these lines. Restore them, and add new ones instead.\n"

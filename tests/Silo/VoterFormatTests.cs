@@ -6,6 +6,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
 using Diststore.Tests.Common;
@@ -79,23 +80,35 @@ public sealed class VoterFormatTests
     [Fact]
     public Task A_stored_view_is_read_whole() => AssertExampleViewAsync(File.ReadAllBytes(Example("view.json")));
 
-    [Fact]
-    public async Task The_frozen_folder_is_read_whole_and_written_on()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
+    public async Task The_frozen_folder_is_read_whole_and_written_on(string release)
     {
-        if (FrozenFiles.IsRecording)
+        if (FrozenFiles.IsRecording && release == FrozenFiles.Release)
         {
             await RecordFolderAsync(FrozenFiles.PathOf("voter"));
         }
 
-        using TempDirectory copy = FrozenFiles.Copy("voter");
+        using TempDirectory copy = FrozenFiles.Copy("voter", release);
         using (VoterFolder folder = VoterFolder.Open(copy.Path))
         {
             VoterState state = folder.Saved!;
             Assert.False(folder.WasDamaged);
             Assert.Equal((9, 5, 4), (state.WriteCount, state.Promised.Number, state.Accepted.Number));
-            AssertNothingIsLost(File.ReadLines(FrozenFiles.PathOf("voter/voter.0")).ElementAt(1), typeof(VoterState));
+            AssertNothingIsLost(
+                File.ReadLines(FrozenFiles.PathOf("voter/voter.0", release)).ElementAt(1),
+                typeof(VoterState)
+            );
             AssertNothingIsLost(Encoding.UTF8.GetString(state.Value!.Membership.Content), typeof(MembershipDocument));
             await AssertExampleViewAsync(state.Value.View.Content);
+            if (release != FrozenFiles.FirstCandidate)
+            {
+                Assert.All(Enum.GetValues<DocumentKind>(), kind => Assert.NotEmpty(state.Value.Get(kind).Content));
+                Frozen.ConfigurationTests.AssertIsSample(
+                    ConfigurationRules.FromJson(state.Value.Configuration!.Content)
+                );
+            }
+
             await folder.SaveAsync(state with { WriteCount = 10 });
         }
 
@@ -121,6 +134,8 @@ public sealed class VoterFormatTests
         {
             Membership = value.Membership with { Content = File.ReadAllBytes(Example("MembershipDocument.jsonl")) },
             View = value.View with { Content = File.ReadAllBytes(Example("view.json")) },
+            Configuration = value.View with { Content = Frozen.ConfigurationTests.Sample.ToJson() },
+            RestartPermit = value.View with { Content = "a"u8.ToArray() },
         };
         await folder.SaveAsync(folder.Saved with { WriteCount = 8, Value = value });
         await folder.SaveAsync(folder.Saved with { WriteCount = 9 });

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
 using Diststore.Tests.Common;
@@ -14,7 +13,7 @@ public sealed class FrozenJoinFileTests
     private static readonly string[] Addresses = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
 
     [Fact]
-    public void The_frozen_file_of_each_role_is_read_whole_or_refused_with_advice()
+    public void The_frozen_file_of_each_role_is_read_whole()
     {
         string path = FrozenFiles.PathOf("join-files.jsonl");
         if (FrozenFiles.IsRecording)
@@ -26,16 +25,17 @@ public sealed class FrozenJoinFileTests
         Assert.Equal(Enum.GetValues<MachineRole>().Length, lines.Length);
         foreach ((string line, MachineRole role) in lines.Zip(Enum.GetValues<MachineRole>()))
         {
-            if (JsonNode.Parse(line)!["tokens"] is null)
-            {
-                Assert.Equal(Sample(role).ToLine(), JoinFile.Parse(line).ToLine());
-            }
-            else
-            {
-                // Before version 3, a file had a list of access tokens. The cluster keeps those now.
-                string refusal = Assert.Throws<UsageException>(() => JoinFile.Parse(line)).Message;
-                Assert.Contains("get a new file with 'diststore join-file'", refusal, StringComparison.Ordinal);
-            }
+            Assert.Equal(Sample(role).ToLine(), JoinFile.Parse(line).ToLine());
+        }
+    }
+
+    [Fact]
+    public void A_file_of_the_first_candidate_is_refused_with_advice()
+    {
+        foreach (string line in File.ReadLines(FrozenFiles.PathOf("join-files.jsonl", FrozenFiles.FirstCandidate)))
+        {
+            string refusal = Assert.Throws<UsageException>(() => JoinFile.Parse(line)).Message;
+            Assert.Contains("get a new file with 'diststore join-file'", refusal, StringComparison.Ordinal);
         }
     }
 

@@ -200,7 +200,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
     public async Task A_single_node_with_the_frozen_store_keeps_its_tokens_over_kills_and_a_restore()
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
-        using TempDirectory data = FrozenFiles.Copy("primary");
+        using TempDirectory data = FrozenFiles.Copy("primary", FrozenFiles.FirstCandidate);
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         string[] settings =
         [
@@ -244,7 +244,13 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         Assert.Equal(0, (await node.RunAsync(Eventually.Timeout, recover)).ExitCode);
         Assert.Equal(
             0,
-            (await node.RunAsync(Eventually.Timeout, "--restore", FrozenFiles.PathOf("primary.backup"))).ExitCode
+            (
+                await node.RunAsync(
+                    Eventually.Timeout,
+                    "--restore",
+                    FrozenFiles.PathOf("primary.backup", FrozenFiles.FirstCandidate)
+                )
+            ).ExitCode
         );
         await RestartAsync();
         await AssertStatusAsync(401, shop, node.Http);

@@ -183,7 +183,7 @@ public sealed class StoreTests : IAsyncLifetime
     [Fact]
     public async Task The_frozen_voter_gets_the_tokens_of_its_files_and_each_state_that_it_saves_has_a_whole_change()
     {
-        using TempDirectory frozen = FrozenFiles.Copy("voter");
+        using TempDirectory frozen = FrozenFiles.Copy("voter", FrozenFiles.FirstCandidate);
         using VoterFolder folder = VoterFolder.Open(frozen.Path);
         MetadataValue value = folder.Saved!.Value!;
         value = value with { Voters = value.Voters.AfterChange! }; // the sample lacks the leaving voter's folder

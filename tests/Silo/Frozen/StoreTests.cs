@@ -82,10 +82,11 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
                 .OfType<T>();
     }
 
-    [Fact]
-    public async Task The_store_of_a_primary_is_read_whole_and_written_on()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
+    public async Task The_store_of_a_primary_is_read_whole_and_written_on(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("primary");
+        using TempDirectory copy = FrozenFiles.Copy("primary", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         Assert.Equal(LocalOnly, await store.ReadLocalOnlyAsync("local"));
         Batch pending = Assert.Single(store.State.Pending);
@@ -96,22 +97,24 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await ReadAndWriteOnAsync(store, ("MGET pending deleted-by-pending", $"[{LongText} $-1]"));
     }
 
-    [Fact]
-    public async Task The_backup_is_restored_read_whole_and_written_on()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
+    public async Task The_backup_is_restored_read_whole_and_written_on(string release)
     {
         using var folder = new TempDirectory();
         RocksStoreOptions options = OptionsOf(folder.Path, _time);
-        await using FileStream backup = File.OpenRead(FrozenFiles.PathOf("primary.backup"));
+        await using FileStream backup = File.OpenRead(FrozenFiles.PathOf("primary.backup", release));
         Assert.Equal(RecordedAt, RocksStore.Restore(backup, options).MadeAt);
         await using RocksStore store = RocksStore.Open(options);
 
         await ReadAndWriteOnAsync(store, ("MGET pending deleted-by-pending", "[$-1 1]"));
     }
 
-    [Fact]
-    public async Task The_store_of_a_learner_has_its_state_and_completes_its_sync()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
+    public async Task The_store_of_a_learner_has_its_state_and_completes_its_sync(string release)
     {
-        using TempDirectory copy = FrozenFiles.Copy("learner");
+        using TempDirectory copy = FrozenFiles.Copy("learner", release);
         await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
         StoreState state = store.State;
         Assert.Equal((View, View.Timeline, View.Epoch), (state.View, state.Timeline, state.HighestEpoch));

@@ -1,0 +1,65 @@
+using Diststore.Core.Model.Configuration;
+using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Configuration;
+using Diststore.Tests.Common;
+
+namespace Diststore.Silo.Tests.Frozen;
+
+/// <summary>Reads the cluster's configuration, as a node of the frozen release has saved it.</summary>
+public sealed class ConfigurationTests
+{
+    /// <summary>Has a token of each role, and gives each setting another value than its default.</summary>
+    internal static ClusterConfiguration Sample { get; } =
+        new(
+            new ConfigurationVersion(Generation: 3, Number: 7),
+            [
+                new("prometheus", TokenRole.Metrics, new string('1', 64)),
+                new("reports", TokenRole.Read, new string('2', 64)),
+                new("shop", TokenRole.Write, new string('3', 64), Prefix: "shop/"),
+                new("admin", TokenRole.Admin, new string('4', 64), IsFromFile: true),
+            ],
+            Revoked: ["55555555"],
+            new Dictionary<string, string>
+            {
+                ["Masters:MinInSync"] = "2",
+                ["Masters:RestartGrace"] = "00:00:07",
+                ["Masters:TombstoneRetention"] = "02:00:00",
+                ["Masters:IdempotencyRetention"] = "00:03:00",
+                ["Data:MaxBytes"] = "20 GiB",
+                ["Redis:EvictableDatabases"] = "1,2",
+                ["Redis:AllowFlush"] = "true",
+                ["Redis:Scripts"] = "false",
+            }
+        );
+
+    [Fact]
+    public void The_file_is_read_whole_and_written_on()
+    {
+        if (FrozenFiles.IsRecording)
+        {
+            new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(Sample);
+        }
+
+        using TempDirectory copy = FrozenFiles.Copy("configuration");
+        var file = new ConfigurationFile(copy.Path);
+        ClusterConfiguration read = file.Read()!;
+        AssertIsSample(read);
+
+        file.Save(read with { Revoked = [.. read.Revoked, "66666666"] });
+        Assert.Equal(["55555555", "66666666"], file.Read()!.Revoked);
+    }
+
+    internal static void AssertIsSample(ClusterConfiguration read)
+    {
+        Assert.Equal(Sample.Version, read.Version);
+        Assert.Equal(Sample.Tokens, read.Tokens);
+        Assert.Equal(Sample.Revoked, read.Revoked);
+        Assert.Equal(Enum.GetValues<TokenRole>(), read.Tokens.Select(static token => token.Role));
+
+        // A node ignores a setting that it does not know. So a renamed one would silently get its default.
+        Assert.Equal(
+            Sample.Settings,
+            ClusterSettings.Of(read).Values.Except(ClusterSettings.Default.Values).ToDictionary()
+        );
+    }
+}
