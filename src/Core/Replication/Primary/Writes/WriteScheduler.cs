@@ -10,8 +10,8 @@ using Diststore.Core.Replication.Primary.Evaluation;
 namespace Diststore.Core.Replication.Primary.Writes;
 
 /// <summary>
-/// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large command, or
-/// a batch from the queue. Node scheduler only.
+/// Admits writes, and says which ones the <see cref="WriteLoop"/> takes next: a step that makes room, a large command,
+/// or a batch from the queue. Node scheduler only.
 /// </summary>
 internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
 {
@@ -125,6 +125,7 @@ internal sealed class WriteScheduler(NodeContext context, PrimaryState primary)
     public async ValueTask<List<WaitingWrite>?> NextAsync(SpaceReclaimer spaceReclaimer)
     {
         Large.ReleaseIfBegun();
+        _mayEvaluateLonger = false;
 
         // A reservation puts its transaction first in the next batch. So none begins while writes wait that did not fit
         // into the last batch. Otherwise a transaction that fills a whole batch could displace them each time.
