@@ -190,10 +190,17 @@ internal sealed class SickMasters
     private void PrimaryDiesOnSlowDisks()
     {
         _cluster.SetSlownessOfAllDisks(Second * _pump.Pick([0.4, 0.6]));
-        for (int i = 0; i < 20; i++)
+
+        // A node allows for slow disks only after a ping has reported a slow fsync. One check of the registry can time
+        // out before that, and its result stands until the next one has ended.
+        TimeSpan adaptedAt = _pump.Elapsed + (6 * Second);
+        while (_pump.Elapsed < adaptedAt + (10 * Second))
         {
             RequireReply(_cache, "INCR count", 4 * Second);
-            _pump.Require(i < 5 || _cache.Node!.Availability.IsRegistryReachable, "a slow registry counts as failed");
+            _pump.Require(
+                _pump.Elapsed < adaptedAt || _cache.Node!.Availability.IsRegistryReachable,
+                "a slow registry counts as failed"
+            );
         }
 
         _cluster.Kill(_primary, backAfter: 60 * Second);
