@@ -11,7 +11,16 @@ internal sealed class DatagramBus
     private readonly ConcurrentDictionary<string, Node> _nodes = new();
 
     /// <summary>All datagrams that were sent, with the name of their sender.</summary>
-    public ConcurrentQueue<(string Sender, Datagram Datagram)> Sent { get; } = new();
+    private ConcurrentQueue<(string Sender, Datagram Datagram)> Sent { get; } = new();
+
+    /// <summary>Returns whether a node has asked who has a key, and another has answered that it has.</summary>
+    public bool HasFoundHolder(string node, string key)
+    {
+        IEnumerable<ulong> queries = Sent.Where(sent => sent.Sender == node && sent.Datagram.Key == key)
+            .Where(sent => sent.Datagram.Type == DatagramType.WhoHas)
+            .Select(sent => sent.Datagram.RequestId);
+        return Sent.Any(sent => sent.Datagram.Type == DatagramType.Have && queries.Contains(sent.Datagram.RequestId));
+    }
 
     public void Join(Node node) => _nodes[node.Name] = node;
 

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes.Discovery;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 
@@ -58,34 +57,26 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
     [Fact]
     public async Task A_node_that_lacks_a_key_asks_who_has_it_and_caches_it()
     {
-        string[] keys = [.. Enumerable.Range(0, 12).Select(i => $"key-{i}")];
-        foreach (string key in keys)
-        {
-            await PostAsync(key, $"value of {key}");
-        }
-
+        await PostAsync("first", "value");
         string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
+        int attempts = 0;
 
-        // The gateway uses the nodes in turn, so one of three reads reaches the node that is no master. A read without
-        // max-age would go on to the next node after a miss, instead of making that node search.
-        foreach (string key in keys)
+        // The gateway uses the nodes in turn, so one of three reads reaches the node that is no master. But it avoids a
+        // node that has just been slow, so this can take several attempts.
+        await Eventually.TrueAsync(async () =>
         {
+            string key = $"key-{attempts++}";
+            var found = new Response(200, $"value of {key}");
+            await PostAsync(key, found.Body);
             for (int i = 0; i < 3; i++)
             {
-                Response response = await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60");
-                Assert.Equal(new Response(200, $"value of {key}"), response);
+                // A read without max-age would go on to the next node after a miss, instead of making that node search.
+                Assert.Equal(found, await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60"));
             }
-        }
 
-        Datagram query = _nodes
-            .Bus.Sent.Last(sent => sent.Sender == third && sent.Datagram.Type == DatagramType.WhoHas)
-            .Datagram;
-        await Eventually.TrueAsync(() =>
-            _nodes.Bus.Sent.Any(sent =>
-                sent.Datagram.Type == DatagramType.Have && sent.Datagram.RequestId == query.RequestId
-            )
-        );
-        Assert.Equal($"value of {query.Key}", await GetAsync($"/getlocal/{query.Key}?node={third}"));
+            return _nodes.Bus.HasFoundHolder(third, key)
+                && await _gateway.GetAsync($"/getlocal/{key}?node={third}") == found;
+        });
     }
 
     [Fact]
