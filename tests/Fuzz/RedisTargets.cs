@@ -120,7 +120,8 @@ internal static class RedisTargets
         if (spec.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys) is null)
         {
             space.BeginCommand(MaxValueBytes);
-            byte[] reply = Engine.Execute(spec.ToCommand(arguments, keys, protocol: 2), space).Reply!;
+            KeyScope? scope = spec.Has(CommandFlags.Scans) ? new KeyScope(0, AllowedPrefix: "") : null;
+            byte[] reply = Engine.Execute(spec.ToCommand(arguments, keys, protocol: 2, scope), space).Reply!;
             Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Encoding.Latin1.GetString(reply));
         }
     }
