@@ -45,8 +45,12 @@ public sealed class PatchedCopy : IAsyncLifetime
     /// <summary>
     /// Enables one mutation and searches for a seed that detects it, <paramref name="knownSeed"/> first.
     /// </summary>
-    internal (int Seed, string Message)? Search(string name, int knownSeed, int seeds, TimeSpan timeLimit) =>
-        ((int, string)?)_search!.Invoke(null, [name, knownSeed, seeds, timeLimit]);
+    internal (int Seed, string Message)? Search(string name, int knownSeed, int seeds, TimeSpan timeLimit)
+    {
+        // .NET finds the type converters of settings by name, and would otherwise take those of the original.
+        using var scope = AssemblyLoadContext.EnterContextualReflection(_search!.Module.Assembly);
+        return ((int, string)?)_search.Invoke(null, [name, knownSeed, seeds, timeLimit]);
+    }
 
     /// <inheritdoc/>
     public async Task InitializeAsync()
