@@ -151,7 +151,8 @@ public sealed partial class DocumentationTests
     [GeneratedRegex("diststore (init|join|token|config)")]
     private static partial Regex SetupCommand();
 
-    [GeneratedRegex(@"http://[\w.]+:8181")]
+    // Matches every host and port. Otherwise an example would call a machine in the tester's network.
+    [GeneratedRegex(@"https?://[\w.:-]+")]
     private static partial Regex Addresses();
 
     [GeneratedRegex(@"^([^#]*[^ #])")]
