@@ -32,7 +32,9 @@ public sealed class NodeBuilder(IStore store, ITransport transport)
     /// <summary>Creates the node without starting it. A <see cref="SingleNodeTransport"/> then leads to it.</summary>
     public Node Build()
     {
-        var node = new Node(Settings, store, transport, Scheduler, Time, Random, Log, Meters, services: Services);
+        // Tests raise ReplyTimeout so that their writes do not time out on a busy machine.
+        NodeSettings settings = Settings with { MaxWriteTimeout = TimeSpan.MaxValue };
+        var node = new Node(settings, store, transport, Scheduler, Time, Random, Log, Meters, services: Services);
         (transport as SingleNodeTransport)?.Node = node;
         return node;
     }

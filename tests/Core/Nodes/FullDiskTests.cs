@@ -126,12 +126,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         await store.WriteChangesAsync(1, new ChangePage([], 1, IsComplete: true, start, epochs, 0));
 
         // The clock jumps, and no call must time out because of that.
-        var settings = new NodeSettings
-        {
-            Name = name,
-            ReplyTimeout = TimeSpan.FromHours(1),
-            MaxWriteTimeout = TimeSpan.MaxValue,
-        };
+        var settings = new NodeSettings { Name = name, ReplyTimeout = TimeSpan.FromHours(1) };
         Node node = new NodeBuilder(store, _pair) { Settings = settings, Time = _time }.Build();
         _pair.Nodes.Add(node);
         return new Master(node, store);

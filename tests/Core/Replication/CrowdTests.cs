@@ -26,12 +26,7 @@ public sealed class CrowdTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         // Long enough that no verification or call times out on a busy machine.
-        var settings = new NodeSettings
-        {
-            Name = OneNode.Name,
-            ReplyTimeout = TimeSpan.FromSeconds(4),
-            MaxWriteTimeout = TimeSpan.MaxValue,
-        };
+        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
         _node = new NodeBuilder(_store, _transport)
         {
             Settings = settings,

@@ -394,12 +394,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     private async Task StartAsync(params string[] keys)
     {
         // Long enough that only calls that wait for a slot time out on a busy machine.
-        var settings = new NodeSettings
-        {
-            Name = OneNode.Name,
-            ReplyTimeout = TimeSpan.FromSeconds(4),
-            MaxWriteTimeout = TimeSpan.MaxValue,
-        };
+        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
         _node = new NodeBuilder(_store, _transport) { Settings = settings, Scheduler = _scheduler }.Build();
         _node.Start();
         await PutAsync(keys);
