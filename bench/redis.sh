@@ -164,9 +164,9 @@ compare_peers() {
     done
     row="| $text |"
     for server in "$node" valkey default kvrocks; do
-      row+=" $(median "$work/$server.rates") ($(median "$work/$server.p99.rates")) |"
+      row+=" $(rounded_median "$server") ($(rounded_median "$server.p99")) |"
     done
-    ratio=$(ratio_of "$node" valkey)
+    ratio=$(rounded "$(ratio_of "$node" valkey)")
     echo "$row $ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
     echo "$1|$text|$ratio" >>"$work/chart"
   done
