@@ -10,8 +10,9 @@ namespace Diststore.Server.Connections;
 /// </summary>
 internal sealed class NewConnectionPipe(IDuplexPipe inner, NewConnection connection) : PipeReader, IDuplexPipe
 {
-    // Kestrel keeps a URL twice, as it came and decoded, with two bytes for each character.
-    private const int MemoryPerByte = 4;
+    // Kestrel keeps a URL twice, as it came and decoded, with two bytes for each character. In a flood, as much
+    // again belongs to evicted requests, which .NET frees only in a full garbage collection.
+    private const int MemoryPerByte = 8;
 
     private readonly PipeReader _input = inner.Input;
     private ReadOnlySequence<byte> _hello; // the part that TLS has not yet consumed

@@ -29,7 +29,7 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
     // A client that is slower than the server must still finish these before they count as stalled.
     private const int MaxHandshakesPerAddress = 64;
 
-    private const int LongRequestBytes = 16 * 1024; // of memory, which 4 KiB of input need
+    private const int LongRequestBytes = 32 * 1024; // of memory, which 4 KiB of input need
 
     private readonly Lock _lock = new(); // guards the fields below
     private readonly HashSet<NewConnection> _connections = [];
