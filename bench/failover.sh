@@ -167,6 +167,7 @@ sicken() {
   echo "$publish" >>"$work/$kind-publish"
   say "$kind, round $(wc -l <"$work/$kind") of $rounds: INCR $increment ms, PUBLISH $publish ms"
   if [[ $kind == disk ]]; then rm "$work/syncs-$primary"; else kill -CONT "${pid_of[silo-$primary]}"; fi
+  until_complete "$registry" 3 # the former primary would first report its old view, and then restart
 }
 
 # sicken_new_cluster KIND ROUNDS: runs so many rounds in one new cluster.
