@@ -257,9 +257,10 @@ function draw(tablePath, faults, seed, chartPath) {
     .map(line => line.replaceAll('`', '').split('|').slice(1).map(cell => cell.trim()))
     .map(([name, acknowledged, lost, , without, , median]) => ({ name, acknowledged, lost, without, median }));
   const numberOf = cell => Number(cell.replaceAll(',', ''));
+  const rounded = cell => numberOf(cell).toLocaleString('en', { maximumSignificantDigits: 2 });
   const text = (x, y, content, style = '') => `<text x="${x}" y="${y}"${style}>${content}</text>`;
   const topOf = index => 78 + 32 * index;
-  const panel = (x, title, column, labelOf = row => row[column]) => {
+  const panel = (x, title, column, labelOf = row => rounded(row[column])) => {
     const scale = 110 / Math.max(1, ...rows.map(row => numberOf(row[column])));
     return [text(x, 66, title, ' font-weight="bold"'), ...rows.flatMap((row, index) => {
       const width = Math.max(1, Math.round(numberOf(row[column]) * scale));
@@ -276,7 +277,7 @@ function draw(tablePath, faults, seed, chartPath) {
     '<rect width="860" height="210" fill="white"/>',
     text(16, 30, `The same ${faults} kills, pauses and partitions on three machines`, ' font-size="17" font-weight="bold"'),
     ...rows.map((row, index) => text(16, topOf(index) + 16, row.name)),
-    ...panel(185, 'Acknowledged writes lost', 'lost', row => `${row.lost} of ${row.acknowledged}`),
+    ...panel(185, 'Acknowledged writes lost', 'lost', row => `${rounded(row.lost)} of ${rounded(row.acknowledged)}`),
     ...panel(445, 'Seconds without a write', 'without'),
     ...panel(665, 'Median write, ms', 'median'),
     text(16, 196, `Shorter is better. Valkey has two replicas, three Sentinels and appendfsync always. bench/faults.sh ${faults} ${seed}`,
