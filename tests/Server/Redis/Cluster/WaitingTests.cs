@@ -100,8 +100,11 @@ public sealed class WaitingTests : IAsyncLifetime
     [Fact]
     public async Task A_process_that_was_idle_for_the_whole_outage_does_not_wait_again()
     {
+        using Wire idle = await _server.ConnectAsync();
+        await idle.AskAsync("PING");
         _store.TimeWithoutPrimary = FailoverTimeout;
         _store.WriteRefusal = SlowStore.NoMaster;
+        Assert.Null(await idle.ReadAsync()); // a node disconnects its clients once, when it notices the loss
 
         Assert.Equal("-LOADING nothing was done: no master", await AskAsync("INCR k"));
     }
