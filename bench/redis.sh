@@ -166,9 +166,9 @@ compare_peers() {
     for server in "$node" valkey default kvrocks; do
       row+=" $(rounded_median "$server") ($(rounded_median "$server.p99")) |"
     done
-    ratio=$(rounded "$(ratio_of "$node" valkey)")
-    echo "$row $ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
-    echo "$1|$text|$ratio" >>"$work/chart"
+    ratio=$(ratio_of "$node" valkey)
+    echo "$row $(rounded "$ratio") | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
+    echo "$1|$text|$(rounded "$ratio")" >>"$work/chart"
   done
   stop_valkeys
   stop default
