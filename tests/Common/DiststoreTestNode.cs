@@ -40,7 +40,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     public int RedisPort => new Uri(_app.Urls.ElementAt(1)).Port;
 
     /// <summary>Starts a node. When this returns, the node accepts reads and writes.</summary>
-    /// <param name="time">The clock by which entries expire, or null for the system's.</param>
+    /// <param name="time">The clock by which entries expire, or null for <see cref="AwakeTime"/>.</param>
     /// <param name="cancellationToken">Ends the start.</param>
     /// <exception cref="InvalidOperationException">
     /// The node did not start within its timeouts, on a very busy machine.
@@ -48,12 +48,12 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     public static Task<DiststoreTestNode> StartAsync(
         TimeProvider? time = null,
         CancellationToken cancellationToken = default
-    ) => StartAsync(new NodeSettings { Name = Name }, configure: null, time ?? TimeProvider.System, cancellationToken);
+    ) => StartAsync(new NodeSettings { Name = Name }, configure: null, time ?? AwakeTime.Clock, cancellationToken);
 
     /// <summary>Starts a node that also has a Redis port.</summary>
     /// <param name="configure">Changes the options of the ports.</param>
     /// <param name="quotaBytes">The setting <c>Data:MaxBytes</c>.</param>
-    /// <param name="time">The clock by which entries expire, or null for the system's.</param>
+    /// <param name="time">The clock by which entries expire, or null for <see cref="AwakeTime"/>.</param>
     public static Task<DiststoreTestNode> StartWithRedisAsync(
         Action<ServerOptions>? configure = null,
         long quotaBytes = 0,
@@ -70,13 +70,13 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         {
             Commands = new CommandEngine(),
             CommandThread = new CommandThread(
-                TimeProvider.System,
+                AwakeTime.Clock,
                 onStuck: Environment.FailFast,
                 stuckTime: Eventually.Timeout
             ),
-            NewQueryThread = static () => new CommandThread(TimeProvider.System),
+            NewQueryThread = static () => new CommandThread(AwakeTime.Clock),
         };
-        return StartAsync(settings, configure, time ?? TimeProvider.System, CancellationToken.None, services);
+        return StartAsync(settings, configure, time ?? AwakeTime.Clock, CancellationToken.None, services);
     }
 
     private static async Task<DiststoreTestNode> StartAsync(

@@ -15,13 +15,20 @@ public sealed class NodeBuilder(IStore store, ITransport transport)
     /// <summary>The name of a node without settings of its own.</summary>
     public const string DefaultName = "a";
 
+    // A write may take four times as long, which is as long as a test waits.
+    private static readonly TimeSpan PatientReplyTimeout = Eventually.Timeout / 4;
+
+    /// <summary>
+    /// The node's settings. If timers fire by themselves, a longer <see cref="NodeSettings.ReplyTimeout"/> replaces the
+    /// default one, because a busy machine can be slower than that. Any other value stays.
+    /// </summary>
     public NodeSettings Settings { get; init; } = new() { Name = DefaultName };
 
     public NodeServices? Services { get; init; }
 
     public TaskScheduler Scheduler { get; init; } = new NodeScheduler();
 
-    public TimeProvider Time { get; init; } = TimeProvider.System;
+    public TimeProvider Time { get; init; } = AwakeTime.Clock;
 
     public Random Random { get; init; } = new(1);
 
@@ -32,8 +39,14 @@ public sealed class NodeBuilder(IStore store, ITransport transport)
     /// <summary>Creates the node without starting it. A <see cref="SingleNodeTransport"/> then leads to it.</summary>
     public Node Build()
     {
-        // Tests raise ReplyTimeout so that their writes do not time out on a busy machine.
         NodeSettings settings = Settings with { MaxWriteTimeout = TimeSpan.MaxValue };
+        bool testFiresTimers = Time is TestTime { Runs: false, HasSystemTimers: false };
+        bool hasDefaultTimeout = settings.ReplyTimeout == new NodeSettings { Name = DefaultName }.ReplyTimeout;
+        if (hasDefaultTimeout && !testFiresTimers)
+        {
+            settings = settings with { ReplyTimeout = PatientReplyTimeout };
+        }
+
         var node = new Node(settings, store, transport, Scheduler, Time, Random, Log, Meters, services: Services);
         (transport as SingleNodeTransport)?.Node = node;
         return node;

@@ -5,7 +5,7 @@ internal sealed class TestTime : TimeProvider
 {
     private readonly Lock _lock = new();
     private readonly List<TestTimer> _timers = []; // those that are set; guarded by _lock
-    private readonly long _created = System.GetTimestamp();
+    private readonly long _created = AwakeTime.Clock.GetTimestamp();
     private long _moved;
     private long _wallAhead;
 
@@ -16,10 +16,10 @@ internal sealed class TestTime : TimeProvider
     public DateTimeOffset Start { get; init; } =
         DateTimeOffset.FromUnixTimeSeconds(System.GetUtcNow().ToUnixTimeSeconds());
 
-    /// <summary>If true, the clock also goes by itself, as a node needs it, and has the timers of the system.</summary>
+    /// <summary>If true, the clock also goes by itself, and has the timers of <see cref="AwakeTime"/>.</summary>
     public bool Runs { get; init; }
 
-    /// <summary>If true, timers fire in real time, although the clock stands still.</summary>
+    /// <summary>If true, timers fire by <see cref="AwakeTime"/>, although the clock stands still.</summary>
     public bool HasSystemTimers { get; init; }
 
     /// <summary>Runs once, at the next reading of the timestamp.</summary>
@@ -39,7 +39,7 @@ internal sealed class TestTime : TimeProvider
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-    private long Ticks => Volatile.Read(ref _moved) + (Runs ? System.GetElapsedTime(_created).Ticks : 0);
+    private long Ticks => Volatile.Read(ref _moved) + (Runs ? AwakeTime.Clock.GetElapsedTime(_created).Ticks : 0);
 
     public override long GetTimestamp()
     {
@@ -72,7 +72,7 @@ internal sealed class TestTime : TimeProvider
     {
         if (Runs || HasSystemTimers)
         {
-            return System.CreateTimer(callback, state, dueTime, period);
+            return AwakeTime.Clock.CreateTimer(callback, state, dueTime, period);
         }
 
         var timer = new TestTimer(this, () => callback(state));
@@ -125,6 +125,17 @@ internal sealed class TestTime : TimeProvider
     /// <summary>Fires the timers with this duration that are set now. Does not advance the clock.</summary>
     public void FireAll(TimeSpan duration) =>
         Array.ForEach(FindTimers(timer => timer.Duration == duration), static timer => timer.Fire());
+
+    /// <summary>Fires the timers with this duration until a task ends. Does not advance the clock.</summary>
+    public async Task<T> FireUntilAsync<T>(TimeSpan duration, Task<T> task)
+    {
+        await Eventually.TrueAsync(() =>
+        {
+            FireAll(duration);
+            return task.IsCompleted;
+        });
+        return await task;
+    }
 
     /// <summary>Returns true if a timer with this duration is set.</summary>
     public bool HasTimer(TimeSpan duration) => CountTimers(duration) > 0;

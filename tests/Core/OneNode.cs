@@ -4,7 +4,7 @@ using Diststore.Tests.Common;
 namespace Diststore.Core.Tests;
 
 /// <summary>A cluster of one node, which records the datagrams that it sends.</summary>
-internal sealed class OneNode() : SingleNodeTransport(Name, TimeProvider.System, new Random(2))
+internal sealed class OneNode() : SingleNodeTransport(Name, AwakeTime.Clock, new Random(2))
 {
     public const string Name = NodeBuilder.DefaultName;
 

@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using System.Collections.Concurrent;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -11,6 +11,7 @@ using Diststore.Core.Nodes;
 using Diststore.Grains;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Runtime.Placement;
 using Orleans.TestingHost;
 using Xunit.Abstractions;
 
@@ -80,19 +81,19 @@ public sealed class PlacementTests(ITestOutputHelper output)
     [Fact]
     public async Task Calls_to_an_unknown_node_fail_at_once()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
+        var placed = new ConcurrentQueue<string>();
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2, configure: builder =>
+            builder.AddPlacementDirector<NodePlacement>(services => new RecordingDirector(services, placed))
+        );
         IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
         foreach (IGrainFactory caller in new[] { silo, nodes.Client })
         {
-            await Eventually.TrueAsync("a call fails at once", async () => // unless the machine is busy
-            {
-                long start = Stopwatch.GetTimestamp();
-                NodeNotFoundException exception = await Assert.ThrowsAsync<NodeNotFoundException>(() =>
-                    caller.GetGrain<INodeGrain>("nobody").GetKeysAsync(null)
-                );
-                Assert.Contains("nobody", exception.Message, StringComparison.Ordinal);
-                return Stopwatch.GetElapsedTime(start) < TimeSpan.FromSeconds(1);
-            });
+            string name = $"unknown-{Guid.NewGuid()}";
+            NodeNotFoundException exception = await Assert.ThrowsAsync<NodeNotFoundException>(() =>
+                caller.GetGrain<INodeGrain>(name).GetKeysAsync(null)
+            );
+            Assert.Contains(name, exception.Message, StringComparison.Ordinal);
+            Assert.Single(placed, name); // Orleans has not retried
         }
     }
 
@@ -169,5 +170,23 @@ public sealed class PlacementTests(ITestOutputHelper output)
         Assert.NotNull(activation);
         Assert.Equal(nodes.Silos.Single(silo => silo.Name == name).SiloAddress, activation.Address.SiloAddress);
         return activation;
+    }
+
+    // Records the key of the grain at each attempt to place one.
+    private sealed class RecordingDirector(IServiceProvider services, ConcurrentQueue<string> keys) : IPlacementDirector
+    {
+        private readonly NodePlacementDirector _inner = ActivatorUtilities.CreateInstance<NodePlacementDirector>(
+            services
+        );
+
+        public Task<SiloAddress> OnAddActivation(
+            PlacementStrategy strategy,
+            PlacementTarget target,
+            IPlacementContext context
+        )
+        {
+            keys.Enqueue(target.GrainIdentity.Key.ToString()!);
+            return _inner.OnAddActivation(strategy, target, context);
+        }
     }
 }

@@ -64,9 +64,10 @@ public sealed class TestServer : IAsyncDisposable
         builder.Services.AddDiststoreHttp(options =>
         {
             options.Name = FakeStore.Name;
+            options.TlsHandshakeTimeout = Eventually.Timeout; // it runs on the system's clock
             configure?.Invoke(options);
         });
-        builder.Services.AddSingleton(time ?? TimeProvider.System);
+        builder.Services.AddSingleton(time ?? AwakeTime.Clock);
         builder.Services.AddSingleton<IClusterStats>(static services => new FakeStats(
             services.GetRequiredService<IRequestStats>()
         ));
@@ -169,7 +170,7 @@ public sealed record Answer(int Status, string Headers, string Body)
 
     public static async Task<Answer> ReadAsync(Stream stream)
     {
-        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(15));
+        using var deadline = new CancellationTokenSource(Eventually.Timeout);
         var all = new MemoryStream();
         byte[] buffer = new byte[64 * 1024];
         int read;

@@ -78,7 +78,7 @@ internal sealed class RedisTestServer(
         Func<NodeServices, NodeServices>? services = null
     )
     {
-        TimeProvider time = nodeTime ?? TimeProvider.System;
+        TimeProvider time = nodeTime ?? AwakeTime.Clock;
         var transport = new SingleNodeTransport(Name, time, new Random());
         var usual = new NodeSettings { Name = Name };
         var usualServices = new NodeServices
@@ -104,7 +104,11 @@ internal sealed class RedisTestServer(
         builder.WebHost.UseKestrelCore();
         builder.Logging.AddProvider(log);
         builder.Services.AddSingleton(portTime ?? time);
-        builder.Services.AddDiststoreHttp(configure);
+        builder.Services.AddDiststoreHttp(options =>
+        {
+            options.TlsHandshakeTimeout = Eventually.Timeout; // it runs on the system's clock
+            configure?.Invoke(options);
+        });
         foreach (bool usesLocalCache in (bool[])[false, true])
         {
             var port = new RedisPort(

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
@@ -34,17 +33,16 @@ public sealed class DatagramFloodTests
         Assert.InRange(store.Reads.Headers - headers, 1, Flood / 4);
         store.HeaderGate.SetResult();
         store.HeaderGate = null;
-        long began = Stopwatch.GetTimestamp();
-        while (
-            !transport.Sent.Any(static sent =>
-                DatagramCodec.TryRead(sent.Datagram, out Datagram answer) && answer.RequestId == Flood
-            )
-        )
-        {
-            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, "it takes no more queries");
-            Ask(node, Flood);
-            await Task.Yield();
-        }
+        await Eventually.TrueAsync(
+            () =>
+            {
+                Ask(node, Flood);
+                return transport.Sent.Any(static sent =>
+                    DatagramCodec.TryRead(sent.Datagram, out Datagram answer) && answer.RequestId == Flood
+                );
+            },
+            static () => "it takes no more queries"
+        );
 
         await node.StopAsync().WaitAsync(Deadline);
     }

@@ -25,8 +25,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         // A primary without other nodes: its data is always current.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new NodeBuilder(_store, _transport) { Settings = settings, Scheduler = _scheduler }.Build();
+        _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler }.Build();
         _node.Start();
         await PutAsync("a");
     }
@@ -87,7 +86,7 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
         Assert.Equal((false, ahead, 0, true), (page.RequiresReset, page.Through, page.Changes.Length, page.IsComplete));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Excess_polls_do_not_wait()
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);

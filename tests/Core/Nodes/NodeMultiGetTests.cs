@@ -27,8 +27,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     private Node _node = null!;
     private bool _isTold;
 
-    // The node's waits are multiples of the reply timeout. With a short one, a busy machine would reach them.
-    public Task InitializeAsync() => StartAsync(replyTimeout: Deadline);
+    public Task InitializeAsync() => StartAsync();
 
     // For the tests in which the primary never answers, and the node has to give up.
     private async Task RestartWithShortTimeoutAsync()
@@ -37,16 +36,16 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         await StartAsync(replyTimeout: TimeSpan.FromMilliseconds(500));
     }
 
-    private async Task StartAsync(TimeSpan replyTimeout)
+    private async Task StartAsync(TimeSpan? replyTimeout = null)
     {
         _isTold = false;
         var settings = new NodeSettings
         {
             Name = OneNode.Name,
             MaxStaleness = TimeSpan.FromHours(1),
-            ReplyTimeout = replyTimeout,
             WhoHasTimeout = TimeSpan.FromMilliseconds(1),
         };
+        settings = settings with { ReplyTimeout = replyTimeout ?? settings.ReplyTimeout };
         _node = new NodeBuilder(_store, _pair) { Settings = settings }.Build();
         _pair.View = new MasterView(2, Timeline, _pair.Primary, null, OtherInSync: false);
         _pair.OnFollow = _ =>
@@ -417,7 +416,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Assert.Equal((WriteOutcome.Unknown, 5L), (result.Outcome, result.Deleted));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task The_number_of_waiting_reads_is_limited()
     {
         await RestartWithShortTimeoutAsync();

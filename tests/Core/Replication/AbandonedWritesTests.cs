@@ -18,6 +18,12 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
 
     private static readonly byte[] FullReply = new byte[Command.MaxBytes];
     private static readonly TimeSpan CommandTime = TimeSpan.FromMilliseconds(100);
+    private static readonly NodeSettings Settings = new()
+    {
+        Name = OneNode.Name,
+        ReplyTimeout = TimeSpan.FromSeconds(4), // a write times out before the last command
+        MaxWriteTimeout = TimeSpan.MaxValue,
+    };
     private static readonly CommandRequest Costly = new([
         [new LightCommand()],
     ]);
@@ -33,6 +39,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
         var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = new NodeBuilder(store, transport)
         {
+            Settings = Settings,
             Services = new NodeServices { Commands = this },
             Time = _time,
         }.Build();
@@ -59,7 +66,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
     {
         WriteReply[] replies = await QueueAsync(CancellationToken.None);
 
-        int inTime = (int)(new NodeSettings { Name = "" }.WriteTimeout / CommandTime);
+        int inTime = (int)(Settings.WriteTimeout / CommandTime);
         Assert.InRange(_evaluated, 2, 1 + inTime);
         Assert.Equal(WriteOutcome.Unavailable, replies[^1].Outcome);
     }

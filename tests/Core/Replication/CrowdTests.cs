@@ -16,23 +16,17 @@ public sealed class CrowdTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
     private static readonly ChangesQuery FromTheStart = new(LogPosition.Zero, TimeSpan.Zero);
+    private static readonly TimeSpan SlotWait = new NodeSettings { Name = OneNode.Name }.ReplyTimeout / 2;
 
     private readonly NodeScheduler _scheduler = new();
     private readonly OneNode _transport = new();
     private readonly FailingStore _store = new();
-    private readonly TestTime _time = new() { Runs = true };
+    private readonly TestTime _time = new();
     private Node _node = null!;
 
     public async Task InitializeAsync()
     {
-        // Long enough that no verification or call times out on a busy machine.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new NodeBuilder(_store, _transport)
-        {
-            Settings = settings,
-            Scheduler = _scheduler,
-            Time = _time,
-        }.Build();
+        _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler, Time = _time }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("k", [1]))).Outcome);
     }
@@ -88,12 +82,14 @@ public sealed class CrowdTests : IAsyncLifetime
         );
 
         // Requests without a slot in time report a busy primary, not a missing one.
-        Reply<ChangesResult>[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxReads)).WaitAsync(Deadline);
-        Assert.All(busy, static reply => Assert.Equal((RefusalCode.Busy, null), (reply.Refusal?.Code, reply.Value)));
-        Assert.Equal(
-            RefusalCode.Busy,
-            (await _node.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Refusal?.Code
+        Reply<ChangesResult>[] busy = await _time.FireUntilAsync(
+            SlotWait,
+            Task.WhenAll(asked.Skip(ChangeReader.MaxReads))
         );
+        Assert.All(busy, static reply => Assert.Equal((RefusalCode.Busy, null), (reply.Refusal?.Code, reply.Value)));
+        var query = new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero);
+        Reply<ChangesResult> refused = await _time.FireUntilAsync(SlotWait, _node.ReadChangesAsync(query).AsTask());
+        Assert.Equal(RefusalCode.Busy, refused.Refusal?.Code);
 
         _store.Gate!.SetResult();
         Reply<ChangesResult>[] answered = await Task.WhenAll(asked.Take(ChangeReader.MaxReads)).WaitAsync(Deadline);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -22,6 +21,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     private readonly NodeScheduler _scheduler = new();
     private readonly OneNode _transport = new();
     private readonly FailingStore _store = new();
+    private TimeProvider _time = AwakeTime.Clock;
     private Node? _node;
 
     private Node Node => _node!;
@@ -257,6 +257,8 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     public async Task Scans_from_different_positions_are_limited_and_other_requests_continue()
     {
         const int Watchers = 30;
+        TimeSpan slotWait = new NodeSettings { Name = OneNode.Name }.ReplyTimeout / 4;
+        TestTime time = UseTestTime();
         await StartAsync([.. Enumerable.Range(0, Watchers).Select(static i => $"k{i}")]);
         _store.CloseGate();
         Task<Reply<ChangesResult>>[] asked =
@@ -270,7 +272,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             WriteOutcome.Created,
             (await Node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome
         );
-        Reply<ChangesResult>[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxScans)).WaitAsync(Deadline);
+        Reply<ChangesResult>[] busy = await time.FireUntilAsync(
+            slotWait,
+            Task.WhenAll(asked.Skip(ChangeReader.MaxScans))
+        );
         Assert.All(busy, static reply => Assert.Equal(RefusalCode.Busy, reply.Refusal?.Code));
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked.Take(ChangeReader.MaxScans)).WaitAsync(Deadline), static reply =>
@@ -282,33 +287,34 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     public async Task Scans_of_filtered_watchers_depend_on_time_and_not_on_the_number_of_batches()
     {
         const int Watchers = 200;
+        const int Batches = 400;
+        TestTime time = UseTestTime();
         await StartAsync("first");
-        long began = Stopwatch.GetTimestamp();
         Task<Reply<ChangesResult>>[] asked =
         [
             .. Enumerable
                 .Range(0, Watchers)
                 .Select(i => WatchAsync(At(1), ChangeFilter.OfPrefix($"watched-{i}-"), ChangesQuery.MaxWait)),
         ];
-        Task all = Task.WhenAll(asked);
-        int batches = 0;
-        while (!all.IsCompleted)
+        await DrainSchedulerAsync();
+        for (int i = 0; i < Batches; i++)
         {
-            await PutAsync($"other-{batches++ % 10}");
+            await PutAsync($"other-{i % 10}");
+            Assert.DoesNotContain(asked, static reply => reply.IsCompleted);
+            time.AdvanceAndFire(ChangesQuery.MaxWait / Batches);
         }
 
-        TimeSpan took = Stopwatch.GetElapsedTime(began);
+        await time.AdvanceUntilAsync(() => Task.FromResult(asked.All(static reply => reply.IsCompleted)));
         Reply<ChangesResult>[] replies = await Task.WhenAll(asked);
         Assert.All(replies, static reply => Assert.Equal(0, reply.Value!.Count));
         Assert.True(
-            replies.Min(static reply => reply.Value!.Through.Sequence) > batches / 4,
+            replies.Min(static reply => reply.Value!.Through.Sequence) > Batches / 4,
             "the scanned point comes with the answer"
         );
-        Assert.True(took >= ChangesQuery.MaxWait * 0.99, $"answered after {took}");
 
         // Watchers that arrive during a pause have had one scan of their own.
-        int rounds = 3 + (int)(took / WatchHandler.ScanPause);
-        Assert.True(_store.IndexReads <= rounds, $"{_store.IndexReads} scans in {took}, {batches} batches");
+        int rounds = 3 + (int)(ChangesQuery.MaxWait / WatchHandler.ScanPause);
+        Assert.InRange(_store.IndexReads, 1, rounds);
     }
 
     [Fact]
@@ -391,11 +397,17 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         }
     }
 
+    // Gives the node that starts next a clock that only the test moves.
+    private TestTime UseTestTime()
+    {
+        var time = new TestTime();
+        _time = time;
+        return time;
+    }
+
     private async Task StartAsync(params string[] keys)
     {
-        // Long enough that only calls that wait for a slot time out on a busy machine.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new NodeBuilder(_store, _transport) { Settings = settings, Scheduler = _scheduler }.Build();
+        _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler, Time = _time }.Build();
         _node.Start();
         await PutAsync(keys);
         if (keys.Length == 0)

@@ -17,9 +17,7 @@ public sealed class ListingTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        // Also on a busy machine.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(30) };
-        _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
+        _node = new NodeBuilder(_store, _transport).Build();
         _node.Start();
         await PutAsync("first", 1);
     }

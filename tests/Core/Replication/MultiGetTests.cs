@@ -86,7 +86,7 @@ public sealed class MultiGetTests : IAsyncLifetime
         }
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_thousand_keys_of_the_longest_kind_fit()
     {
         string[] keys =
@@ -249,12 +249,8 @@ public sealed class MultiGetTests : IAsyncLifetime
 
     private void Start(int minInSync, TimeSpan? replyTimeout = null)
     {
-        var settings = new NodeSettings
-        {
-            Name = OneNode.Name,
-            MinInSync = minInSync,
-            ReplyTimeout = replyTimeout ?? TimeSpan.FromSeconds(10),
-        };
+        var settings = new NodeSettings { Name = OneNode.Name, MinInSync = minInSync };
+        settings = settings with { ReplyTimeout = replyTimeout ?? settings.ReplyTimeout };
         _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
         _node.Start();
     }

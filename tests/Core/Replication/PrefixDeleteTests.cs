@@ -20,9 +20,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
 
     public Task InitializeAsync()
     {
-        // The outcome of a write may take four times as long. The tests write thousands at once.
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = Deadline / 4 };
-        _node = new NodeBuilder(_store, _transport) { Settings = settings }.Build();
+        _node = new NodeBuilder(_store, _transport).Build();
         _node.Start();
         return Task.CompletedTask;
     }

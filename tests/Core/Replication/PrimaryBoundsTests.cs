@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -28,22 +27,17 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
     public async Task With_too_few_in_sync_the_expiry_sweep_retries_once_a_second()
     {
         await ExpiredAsync(2000);
-        Node node = Start(minInSync: 2);
-        Assert.Equal(WriteOutcome.Unavailable, (await WriteAsync(node, "x", 1)).Outcome);
+        var time = new TestTime();
+        Node node = Start(minInSync: 2, time: time);
+        Task<WriteResult> write = WriteAsync(node, "x", 1);
+        await time.AdvanceUntilAsync(() => Task.FromResult(write.IsCompleted));
+        Assert.Equal(WriteOutcome.Unavailable, (await write).Outcome);
 
-        // Three more attempts take at least two pauses of a second. A loop that spins makes thousands.
+        // Each attempt needs a second, but for one that is under way. A loop that spins makes thousands.
         int before = _store.Reads.Expired;
-        long began = Stopwatch.GetTimestamp();
-        while (_store.Reads.Expired < before + 3)
-        {
-            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, "the sweep has ended");
-            await Task.Yield();
-        }
-
-        Assert.True(
-            Stopwatch.GetElapsedTime(began) > TimeSpan.FromSeconds(1),
-            $"three requests within {Stopwatch.GetElapsedTime(began)}"
-        );
+        int seconds = 0;
+        await time.AdvanceUntilAsync(() => Task.FromResult(++seconds >= 20 && _store.Reads.Expired >= before + 3));
+        Assert.InRange(_store.Reads.Expired - before, 3, seconds + 1);
     }
 
     [Fact]
@@ -53,12 +47,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1);
         Assert.Equal(WriteOutcome.Created, (await WriteAsync(node, "x", 1)).Outcome);
 
-        long began = Stopwatch.GetTimestamp();
-        while (_store.State.Entries > 1)
-        {
-            Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, $"{_store.State.Entries} entries are left");
-            await Task.Yield();
-        }
+        await Eventually.TrueAsync(() => _store.State.Entries <= 1, () => $"{_store.State.Entries} entries are left");
     }
 
     [Fact]
@@ -160,7 +149,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         }
     }
 
-    private Node Start(int minInSync, TimeSpan? maxStaleness = null)
+    private Node Start(int minInSync, TimeSpan? maxStaleness = null, TimeProvider? time = null)
     {
         _node = new NodeBuilder(_store, _transport)
         {
@@ -170,6 +159,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
                 MinInSync = minInSync,
                 MaxStaleness = maxStaleness ?? TimeSpan.FromSeconds(1),
             },
+            Time = time ?? AwakeTime.Clock,
         }.Build();
         _node.Start();
         return _node;

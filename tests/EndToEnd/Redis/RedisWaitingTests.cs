@@ -109,14 +109,16 @@ public sealed class RedisWaitingTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.All(replies, static reply => Assert.Matches("^-(LOADING|UNKNOWN) ", reply));
         Assert.InRange(peak - before, 0, 300); // see docs/reference/limits.md
         Wire later = (await ConnectAsync(server, count: 1))[0];
-        clock.Restart();
+        long began = AwakeTime.Clock.GetTimestamp();
         foreach (string command in new[] { "SET k 1", "GET k", "EVAL return(1) 0", "PUBLISH c m", "PING" })
         {
             Assert.StartsWith("-LOADING ", await later.AskAsync(command), StringComparison.Ordinal);
         }
 
-        output.WriteLine($"five further commands: {clock.Elapsed.TotalSeconds:F2} s");
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, firstTime / 2);
+        // Only the time shows that no command has waited. A stall of the machine does not count.
+        TimeSpan laterTime = AwakeTime.Clock.GetElapsedTime(began);
+        output.WriteLine($"five further commands: {laterTime.TotalSeconds:F2} s");
+        Assert.InRange(laterTime, TimeSpan.Zero, firstTime / 2);
     }
 
     private static async Task FillAsync(Wire client, string command, int count, Func<int, string> arguments)

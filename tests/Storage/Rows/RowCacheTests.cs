@@ -57,18 +57,21 @@ public sealed class RowCacheTests : IDisposable
         Assert.Equal([], Find(1)!); // the cache knows that the key is absent
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_reader_never_gets_a_row_that_is_being_overwritten()
     {
+        int reads = 0;
         Task writer = Task.Run(() =>
         {
-            for (int i = 0; i < 500_000; i++)
+            // The writer also waits for the reader, which may begin late.
+            for (int i = 0; i < 500_000 || Volatile.Read(ref reads) < 1000; i++)
             {
                 Write(i % 8, [.. Enumerable.Repeat((byte)i, 2000)]);
             }
         });
         for (int i = 0; !writer.IsCompleted; i++)
         {
+            Volatile.Write(ref reads, i);
             if (Find(i % 8) is { } row)
             {
                 Assert.Equal((2000, i % 8, -1), (row.Length, row[0] % 8, row.AsSpan().IndexOfAnyExcept(row[0])));

@@ -138,25 +138,26 @@ public sealed class WatchersTests
     public async Task A_store_that_does_not_wait_is_polled_with_pauses()
     {
         const int Reads = 10;
-        await using TestServer server = await TestServer.StartAsync();
+        TimeSpan pause = TimeSpan.FromMilliseconds(100);
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(time: time);
         int asked = 0;
         server.Store.Changes = _ =>
             ++asked < Reads
                 ? new Reply<ChangesResult>(new([]), Node: "n1")
                 : new Reply<ChangesResult>(null, new Refusal(RefusalCode.Gone, "refused"), "n1");
-        long began = TimeProvider.System.GetTimestamp();
-        using HttpResponseMessage answer = await server
-            .Client.GetAsync(new Uri("/v1/changes", UriKind.Relative))
-            .WaitAsync(Deadline);
-        Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+        Task<HttpResponseMessage> getting = server.Client.GetAsync(new Uri("/v1/changes", UriKind.Relative));
 
-        // Two reads follow at once, the others after pauses of 100 ms. A read that took 50 ms on a busy machine needs
-        // no pause.
-        Assert.InRange(
-            TimeProvider.System.GetElapsedTime(began),
-            TimeSpan.FromMilliseconds(45 * (Reads - 3)),
-            Deadline
-        );
+        // Two reads come at once, and each further one after a pause.
+        for (int reads = 2; reads < Reads; reads++)
+        {
+            await Eventually.TrueAsync(() => time.HasTimer(pause));
+            Assert.Equal(reads, asked);
+            await time.FireAsync(pause);
+        }
+
+        using HttpResponseMessage answer = await getting.WaitAsync(Deadline);
+        Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
     }
 
     [Fact]

@@ -27,7 +27,6 @@ public sealed class QueryTests : IAsyncLifetime
     {
         int threads = 0;
         _server = await RedisTestServer.StartAsync(
-            settings: usual => usual with { ReplyTimeout = Eventually.Timeout },
             services: usual => usual with { NewQueryThread = () => _levels[threads++ % _levels.Length] },
             store: node => new SlowStore(node)
             {
@@ -278,7 +277,7 @@ public sealed class QueryTests : IAsyncLifetime
     // Holds its queries back while it is closed.
     private sealed class GatedThread(TestTime nodeTime) : ICommandThread
     {
-        private readonly CommandThread _thread = new(TimeProvider.System);
+        private readonly CommandThread _thread = new(AwakeTime.Clock);
         private TaskCompletionSource? _gate;
 
         // If false, no query exceeds its time limit, however busy the machine is.

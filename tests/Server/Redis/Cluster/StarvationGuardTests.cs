@@ -17,7 +17,7 @@ public sealed class StarvationGuardTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await RedisTestServer.StartAsync(portTime: TimeProvider.System, nodeTime: _time);
+        _server = await RedisTestServer.StartAsync(portTime: AwakeTime.Clock, nodeTime: _time);
         _watcher = await _server.ConnectAsync();
         for (int i = 0; i <= ClientPipelines.AbortsBeforeReservation; i++)
         {

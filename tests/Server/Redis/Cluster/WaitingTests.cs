@@ -146,17 +146,19 @@ public sealed class WaitingTests : IAsyncLifetime
     {
         _ = await BeginOutageAsync(SlowStore.NoMaster);
         Task<string> pop = AskAsync("BLPOP list 0.001");
+        long began = _time.GetTimestamp();
 
         await Eventually.TrueAsync(() =>
         {
-            _time.Advance(TimeSpan.FromMilliseconds(1));
+            _time.Advance(TimeSpan.FromMilliseconds(4));
             return pop.IsCompleted;
         });
 
         Assert.Equal("*-1", await pop);
+        Assert.InRange(_time.GetElapsedTime(began), TimeSpan.Zero, TimeSpan.FromSeconds(2.5));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_write_that_hangs_gets_UNKNOWN_at_the_timeout_and_fails_a_later_transaction()
     {
         _beforeWrite = static (_, _) => new TaskCompletionSource().Task;

@@ -107,7 +107,7 @@ public sealed class KeyEventTests
         var time = new TestTime { HasSystemTimers = true };
         await using RedisTestServer server = await RedisTestServer.StartAsync(
             nodeTime: time,
-            portTime: TimeProvider.System
+            portTime: AwakeTime.Clock
         );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"{Set} KA", "SET old 1 EX 100");
@@ -132,7 +132,7 @@ public sealed class KeyEventTests
         var time = new TestTime { HasSystemTimers = true };
         await using RedisTestServer server = await RedisTestServer.StartAsync(
             nodeTime: time,
-            portTime: TimeProvider.System
+            portTime: AwakeTime.Clock
         );
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"{Set} KA", "SADD source 1", "SET old 1 EX 100");

@@ -19,8 +19,11 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_key_that_was_read_is_invalidated_once_whoever_changes_it_and_when_it_expires()
     {
-        await using RedisTestServer server = await StartAsync();
+        TimeSpan timeToLive = TimeSpan.FromMilliseconds(500);
+        var nodeTime = new TestTime { HasSystemTimers = true };
+        await using RedisTestServer server = await StartAsync(nodeTime);
         using Wire client = await TrackAsync(server);
+        await server.Node.WriteAsync(new Write("redis/1/e", "1"u8.ToArray(), null) { TimeToLive = timeToLive });
         await client.SendAsync("MGET a b", "SELECT 1", "MULTI", "HGET c f", "EXEC");
 
         foreach (string key in (string[])["unread", "a", "a", "redis/1/c"])
@@ -29,13 +32,12 @@ public sealed class TrackingTests
         }
 
         Assert.Equal([">[invalidate [a]]", ">[invalidate [c]]"], await client.ReadAsync(2));
-        await server.Node.WriteAsync(new Write("redis/1/e", [1], null) { TimeToLive = TimeSpan.FromMilliseconds(500) });
 
-        // The invalidation of the write itself may come first.
-        for (int reads = 0; await client.AskAsync("GET e") != "_"; reads++)
-        {
-            Assert.Equal((true, ">[invalidate [e]]"), (reads < 3, await client.ReadAsync()));
-        }
+        // The write of e came before those, so only its expiry can invalidate it now.
+        Assert.Equal("1", await client.AskAsync("GET e"));
+        nodeTime.Advance(timeToLive);
+        Assert.Equal(">[invalidate [e]]", await client.ReadAsync());
+        Assert.Equal("_", await client.AskAsync("GET e"));
     }
 
     [Fact]
@@ -184,8 +186,8 @@ public sealed class TrackingTests
         }
     }
 
-    private Task<RedisTestServer> StartAsync() =>
-        RedisTestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
+    private Task<RedisTestServer> StartAsync(TimeProvider? nodeTime = null) =>
+        RedisTestServer.StartAsync(portTime: _time, nodeTime: nodeTime, store: node => new SlowStore(node)
         {
             OnPoll = async request =>
             {
