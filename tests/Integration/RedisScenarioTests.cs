@@ -32,7 +32,8 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         using Wire redis = await Wire.ConnectAsync(gateway.RedisPort);
 
         Assert.Equal(":42", await redis.AskAsync("INCR count"));
-        Assert.Equal(new Response(200, "42"), await gateway.GetAsync("/v1/kv/count?consistency=strong"));
+        Response count = await gateway.GetAsync("/v1/kv/count?consistency=strong");
+        Assert.Equal((200, "42"), (count.Status, count.Body));
         Assert.Equal(":3000", await redis.AskAsync($"RPUSH jobs {string.Join(' ', Enumerable.Range(0, 3000))}"));
         Assert.Equal(409, (await gateway.GetAsync("/v1/kv/jobs?consistency=strong")).Status);
 
@@ -113,7 +114,8 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
             string value = new("abc"[i], 500);
             Assert.Equal(200, (await gateway.GetAsync("/v1/kv/k0")).Status);
             Assert.Equal("+OK", await redis.AskAsync($"MSET {string.Join(' ', keys.Select(key => $"{key} {value}"))}"));
-            Assert.Equal(new Response(200, value), await gateway.GetAsync("/v1/kv/k0"));
+            Response first = await gateway.GetAsync("/v1/kv/k0");
+            Assert.Equal((200, value), (first.Status, first.Body));
             string values = await redis.AskAsync($"MGET {string.Join(' ', keys)}");
             Assert.True(values == $"[{string.Join(' ', keys.Select(_ => value))}]", values[..50]);
         }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 
@@ -58,25 +59,33 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task A_node_that_lacks_a_key_asks_who_has_it_and_caches_it()
     {
         await PostAsync("first", "value");
-        string third = NameOfThirdNode(await _nodes.TwoMastersAsync());
-        int attempts = 0;
+        MasterView view = await _nodes.TwoMastersAsync();
+        Node third = Assert.Single(await _nodes.CacheNodesAsync(view));
 
-        // The gateway uses the nodes in turn, so one of three reads reaches the node that is no master. But it avoids a
-        // node that has just been slow, so this can take several attempts.
-        await Eventually.TrueAsync(async () =>
+        // Many keys, because a node that cached only sometimes could pass with one.
+        for (int i = 0; i < 20; i++)
         {
-            string key = $"key-{attempts++}";
-            var found = new Response(200, $"value of {key}");
-            await PostAsync(key, found.Body);
-            for (int i = 0; i < 3; i++)
-            {
-                // A read without max-age would go on to the next node after a miss, instead of making that node search.
-                Assert.Equal(found, await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60"));
-            }
+            // A post through the gateway could pass the third node, which would then cache what it has written.
+            string key = $"key-{i}";
+            await TestNodes.PutAsync(_nodes.Named(view.Primary.Name), key, $"value-{i}");
 
-            return _nodes.Bus.HasFoundHolder(third, key)
-                && await _gateway.GetAsync($"/getlocal/{key}?node={third}") == found;
-        });
+            Assert.Equal($"value-{i}", await GetThroughAsync(third, key));
+
+            Assert.NotEmpty(_nodes.TapOf(third.Name).QueriesFor(key));
+            Assert.Contains(key, (await GetAsync($"/list?node={third.Name}")).Split('\n'));
+        }
+    }
+
+    [Fact]
+    public async Task A_local_get_asks_no_other_node()
+    {
+        await PostAsync("first", "value");
+        MasterView view = await _nodes.TwoMastersAsync();
+        string third = NameOfThirdNode(view);
+        await TestNodes.PutAsync(_nodes.Named(view.Primary.Name), "key", "value");
+
+        Assert.Equal(404, (await _gateway.GetAsync($"/getlocal/key?node={third}")).Status);
+        Assert.Empty(_nodes.TapOf(third).QueriesFor("key"));
     }
 
     [Fact]
@@ -186,6 +195,20 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
         Response response = await _gateway.GetAsync(target);
         Assert.True(response.Status == 200, $"{target}: {response}");
         return response.Body;
+    }
+
+    // Repeats the read until the gateway, which uses the nodes in turn, has sent it to this node. Without max-age, a read
+    // would go on to the next node after a miss, instead of making that node search.
+    private async Task<string> GetThroughAsync(Node node, string key)
+    {
+        string body = "";
+        await Eventually.TrueAsync(async () =>
+        {
+            Response response = await _gateway.GetAsync($"/get/{key}", cacheControl: "max-age=60");
+            body = response.Body;
+            return response.Status == 200 && response.Node == node.Name;
+        });
+        return body;
     }
 
     // Repeats the request, because the first election can take longer than one request waits on a busy machine.

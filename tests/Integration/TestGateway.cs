@@ -15,7 +15,8 @@ namespace Diststore.Integration.Tests;
 /// <summary>A response of the gateway.</summary>
 /// <param name="Status">The status code.</param>
 /// <param name="Body">The body as text.</param>
-internal sealed record Response(int Status, string Body);
+/// <param name="Node">The node that has answered, if the response names one.</param>
+internal sealed record Response(int Status, string Body, string? Node);
 
 /// <summary>The real gateway in this process, connected to the silos of a test cluster, with an HTTP client.</summary>
 internal sealed class TestGateway : IAsyncDisposable
@@ -116,6 +117,7 @@ internal sealed class TestGateway : IAsyncDisposable
     private static async Task<Response> ReadAsync(Task<HttpResponseMessage> sending)
     {
         using HttpResponseMessage response = await sending;
-        return new Response((int)response.StatusCode, await response.Content.ReadAsStringAsync());
+        response.Headers.TryGetValues("Diststore-Node", out IEnumerable<string>? nodes);
+        return new Response((int)response.StatusCode, await response.Content.ReadAsStringAsync(), nodes?.Single());
     }
 }

@@ -1,15 +1,20 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Text;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Grains;
 using Diststore.Grains.Hosting;
 using Diststore.Redis;
 using Diststore.Silo.Membership;
+using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
@@ -24,12 +29,12 @@ using Xunit.Abstractions;
 namespace Diststore.Integration.Tests;
 
 /// <summary>
-/// An Orleans <see cref="TestCluster"/> whose silos are nodes. Grains, membership and connections are the real ones.
-/// The stores are in memory, and datagrams use an in-memory bus.
+/// An Orleans <see cref="TestCluster"/> whose silos are nodes. Grains, membership, connections and the multicast
+/// responders with their sockets are the real ones. The stores are in memory.
 /// </summary>
 internal sealed class TestNodes : IAsyncDisposable
 {
-    private readonly DatagramBus _bus = new();
+    private readonly int _multicastPort = Ports.Free(1, [IPAddress.Loopback])[0];
     private readonly StandaloneCluster _clustering = new(new SiloSettings(), NullLoggerFactory.Instance);
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
@@ -63,8 +68,6 @@ internal sealed class TestNodes : IAsyncDisposable
     /// <summary>Receives the logs. A test prints them if it fails.</summary>
     public ITestOutputHelper Output { get; }
 
-    public DatagramBus Bus => _bus;
-
     public string ClusterId => _cluster.Options.ClusterId;
 
     public IReadOnlyList<InProcessSiloHandle> Silos => [.. _cluster.Silos.Cast<InProcessSiloHandle>()];
@@ -93,18 +96,25 @@ internal sealed class TestNodes : IAsyncDisposable
 
     public static Node NodeOf(InProcessSiloHandle silo) => silo.SiloHost.Services.GetRequiredService<Node>();
 
+    /// <summary>Repeats a write until it is acknowledged. On a busy machine, one attempt can time out.</summary>
+    public static Task PutAsync(Node node, string key, string value) =>
+        Eventually.TrueAsync(async () =>
+            (await node.WriteAsync(new Write(key, Encoding.UTF8.GetBytes(value)))).IsAcknowledged
+        );
+
     /// <summary>Returns the activation of a grain in any silo, or <see langword="null"/>.</summary>
     public IGrainContext? ActivationOf(GrainId grain) =>
         _cluster.TryGetGrainContext(grain, out IGrainContext? context) ? context : null;
 
-    public IClusterStats MonitorOf(string name) =>
-        Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterStats>();
+    public IClusterStats MonitorOf(string name) => ServiceOf<IClusterStats>(name);
+
+    public DatagramTap TapOf(string name) => (DatagramTap)ServiceOf<IDatagrams>(name);
 
     public Node Named(string name) => Nodes.Single(node => node.Name == name);
 
     public async Task KillAsync(string name)
     {
-        _bus.Cut(name);
+        ServiceOf<DatagramSockets>(name).Dispose();
         await _cluster.KillSiloAsync(_cluster.Silos.Single(silo => silo.Name == name));
     }
 
@@ -127,7 +137,28 @@ internal sealed class TestNodes : IAsyncDisposable
         return view!;
     }
 
+    /// <summary>
+    /// Returns the nodes that are no masters, once each of them keeps copies. A node does so after its first poll of the
+    /// primary. The key <c>first</c> must exist.
+    /// </summary>
+    public async Task<Node[]> CacheNodesAsync(MasterView view)
+    {
+        Node[] cacheNodes = [.. Nodes.Where(node => node.Name != view.Primary.Name && node.Name != view.Other!.Name)];
+        foreach (Node node in cacheNodes)
+        {
+            await Eventually.TrueAsync(
+                async () => await node.GetAsync("first") is { Outcome: ReadOutcome.Found, FetchedFrom: null },
+                what: $"{node.Name} keeps a copy"
+            );
+        }
+
+        return cacheNodes;
+    }
+
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
+
+    private T ServiceOf<T>(string name)
+        where T : notnull => Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<T>();
 
     private async Task<SiloHandle> CreateSiloAsync(string defaultName, IConfiguration configuration)
     {
@@ -145,7 +176,6 @@ internal sealed class TestNodes : IAsyncDisposable
         silo.ConfigureLogging(logging => logging.AddXUnit(Output).AddFilter("Orleans", LogLevel.Warning));
         _clustering.Configure(silo);
         silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
-        silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
         var nodeServices = new NodeServices
         {
@@ -157,9 +187,27 @@ internal sealed class TestNodes : IAsyncDisposable
             CommandThread = new CommandThread(TimeProvider.System),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
-        silo.AddDiststoreGrains(_settings with { Name = name }, nodeServices, _maxValueBytes);
-        silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
+        NodeSettings settings = _settings with { Name = name, UsesMulticast = MulticastProbe.Problem is null };
+        silo.AddDiststoreGrains(settings, nodeServices, _maxValueBytes);
+        silo.Services.AddSingleton(CreateSockets);
+        silo.Services.AddSingleton<IDatagrams>(static services => new DatagramTap(
+            services.GetRequiredService<DatagramSockets>()
+        ));
+        silo.Services.AddHostedService<NodeStarter>();
+        silo.Services.AddHostedService<MulticastResponder>();
         _configure?.Invoke(silo);
+    }
+
+    private DatagramSockets CreateSockets(IServiceProvider services)
+    {
+        var silo = services.GetRequiredService<ILocalSiloDetails>();
+        var settings = new SiloSettings
+        {
+            Node = { Name = silo.Name },
+            Silo = { Port = silo.SiloAddress.Endpoint.Port },
+            Multicast = { Enabled = MulticastProbe.Problem is null, Port = _multicastPort },
+        };
+        return ActivatorUtilities.CreateInstance<DatagramSockets>(services, settings);
     }
 
     private sealed class ClientConfigurator : IClientBuilderConfigurator
@@ -179,20 +227,16 @@ internal sealed class TestNodes : IAsyncDisposable
         }
     }
 
-    private sealed class BusNode(Node node, DatagramBus bus) : IHostedService
+    private sealed class NodeStarter(Node node, DatagramSockets sockets) : IHostedService
     {
         public Task StartAsync(CancellationToken cancellationToken)
         {
-            bus.Join(node);
+            sockets.Open();
             node.Start();
             return Task.CompletedTask;
         }
 
-        public Task StopAsync(CancellationToken cancellationToken)
-        {
-            bus.Cut(node.Name);
-            return node.StopAsync();
-        }
+        public Task StopAsync(CancellationToken cancellationToken) => node.StopAsync();
     }
 }
 
