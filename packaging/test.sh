@@ -97,15 +97,16 @@ for process in "$source" "$gateway" "$daemon"; do
 done
 
 step "the archive runs the tour of the README"
-# In a block "sh", each line is a command. In a block "console", the commands begin with a prompt, and the rest is output.
+# In a block "console", the commands begin with a prompt, and the rest is output.
 tour() { sed -n '/^### A tour/,/^## /p' "$folder/../README.md" | awk "/^\`\`\`/ { block = \$0; next } $1"; }
 any_node() { sed -E 's/node-[0-9]/NODE/; s/\r$//'; }
 "${as_guest[@]}" diststored --nodes 3 --data tour >"$work/tour.log" 2>&1 &
 daemon=$!
 until_ok 60 "the archive's three nodes" grep -q Ctrl-C "$work/tour.log"
-commands=$(tour 'block == "```sh" || sub(/^\$ /, "")')
-# redis-cli prints quotes only to a terminal.
-printed=$("${beside[@]}" timeout 2m bash -c "${commands//redis-cli/redis-cli --no-raw}" 2>"$work/tour-errors.log")
+# While a person reads on after the first command, the secondary catches up, and the cache node begins to keep copies.
+read_on='until curl -s 127.0.0.1:8183/v1/cluster | grep -q "role.:.secondary" && curl -si 127.0.0.1:8183/v1/kv/absent | grep -q "; hit"; do sleep 0.2; done'
+commands=$(tour 'sub(/^\$ /, "")' | sed "1a $read_on")
+printed=$("${beside[@]}" timeout 2m bash -c "$commands" 2>"$work/tour-errors.log")
 diff <(tour 'block == "```console" && !/^\$ /' | any_node) <(any_node <<<"$printed") || fail "the tour prints something else"
 kill -TERM "$daemon"
 wait "$daemon" || fail "the archive's three nodes exited with $?"

@@ -1,3 +1,5 @@
+using Diststore.Tests.Common;
+
 namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>Copies folders.</summary>

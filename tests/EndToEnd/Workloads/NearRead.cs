@@ -1,5 +1,5 @@
 using System.Globalization;
-using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Workloads;
 

@@ -1,17 +1,16 @@
 using System.Diagnostics;
 using System.Net;
 using System.Text.RegularExpressions;
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
-namespace Diststore.EndToEnd.Tests.Hosting;
+namespace Diststore.Integration.Tests;
 
 /// <summary>Three nodes in one process, the commands that they print, the README's tour, and Ctrl-C.</summary>
 public sealed partial class DemoTests
 {
     private const string Token = "secret";
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData]
     [InlineData("--Diststore:Security:Tokens=" + Token)]
     public async Task Three_nodes_in_one_process_print_lines_that_work_and_stop_on_ctrl_c(params string[] arguments)
@@ -88,39 +87,92 @@ public sealed partial class DemoTests
     }
 
     [SkippableFact]
-    public Task The_tour_of_the_readme_prints_what_it_shows() =>
-        RunTourAsync(lastPrimary: "node-2", nodesOfLocalKeys: []);
+    public async Task The_tour_of_the_readme_prints_what_it_shows()
+    {
+        Skip.If(Programs.Find("curl") is null, "curl is not installed");
+        using var directory = new TempDirectory();
+        int port = Demo.FreePorts();
+        using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
+        await Demo.WaitForBannerAsync(demo);
+
+        string printed = await RunTourAsync(directory, primaryPort: port, cachePort: port + 2);
+
+        Assert.Contains("\"primary\":\"node-2\"", printed, StringComparison.Ordinal);
+
+        // The tour prints the same if no node answers a who-has query, because the cache node then asks the primary.
+        using var http = new HttpClient();
+        await Eventually.TrueAsync(async () =>
+            AnswersMetric().IsMatch(await http.GetStringAsync($"http://127.0.0.1:{port + 2}/metrics"))
+        );
+    }
 
     [SkippableFact, Trait("Category", "long")]
-    public Task The_tour_also_works_if_its_first_node_becomes_the_cache_node() =>
-        RunTourAsync(lastPrimary: "node-3", nodesOfLocalKeys: [2, 2, 3]);
-
-    private static async Task RunTourAsync(string lastPrimary, int[] nodesOfLocalKeys)
+    public async Task The_tour_also_works_after_a_second_start()
     {
-        Skip.If(
-            Programs.Find("curl") is null || Programs.Find("redis-cli") is null,
-            "curl or redis-cli is not installed"
-        );
+        Skip.If(Programs.Find("curl") is null || Programs.Find("redis-cli") is null, "needs curl and redis-cli");
         using var directory = new TempDirectory();
         int port = Demo.FreePorts();
         int redisPort = Ports.Free(3, [IPAddress.Loopback])[0];
-        using ChildProcess demo = Demo.Start(directory, port, nodes: 3, $"--Diststore:Redis:Port={redisPort}");
+        for (int start = 0; start < 2; start++)
+        {
+            // The log file is appended to, and would still have the banner of the former start.
+            File.Delete(directory["demo-3.log"]);
+            using ChildProcess demo = Demo.Start(directory, port, nodes: 3, $"--Diststore:Redis:Port={redisPort}");
+            await Demo.WaitForBannerAsync(demo);
+
+            await RunTourAsync(directory, primaryPort: port, cachePort: port + 2);
+
+            Assert.Equal((0, "hello\n"), await RunAsync($"redis-cli -p {redisPort} GET greeting", directory.Path));
+            demo.Interrupt();
+            Assert.Equal(0, await demo.WaitForExitAsync(Eventually.Timeout));
+        }
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task The_tour_also_works_with_other_ports_if_its_first_node_becomes_the_cache_node()
+    {
+        Skip.If(Programs.Find("curl") is null, "curl is not installed");
+        using var directory = new TempDirectory();
+        int port = Demo.FreePorts();
+        using ChildProcess demo = Demo.Start(directory, port, nodes: 3);
         await Demo.WaitForBannerAsync(demo);
-        foreach ((int index, int node) in nodesOfLocalKeys.Index())
+        foreach ((int index, int node) in ((int[])[2, 2, 2, 3, 3]).Index())
         {
             string post = $"curl -s -d key=own-{index} -d value=1 http://127.0.0.1:{port + node - 1}/local";
             Assert.Equal((0, "stored\n"), await RunAsync(post, directory.Path));
         }
 
+        string printed = await RunTourAsync(directory, primaryPort: port + 1, cachePort: port);
+
+        Assert.Contains("\"primary\":\"node-3\"", printed, StringComparison.Ordinal);
+    }
+
+    // Returns what the commands after the first post have printed.
+    private static async Task<string> RunTourAsync(TempDirectory directory, int primaryPort, int cachePort)
+    {
         string readme = await File.ReadAllTextAsync(Path.Combine(Programs.Root(), "README.md"));
         string tour = readme.Split("\n### A tour\n")[1].Split("\n## ")[0];
-        Transcript transcript = Transcript.Read(
-            tour.Replace(":8181", $":{port}").Replace("-p 6381", $"-p {redisPort}")
+        tour = tour.Replace(":8181", $":{primaryPort}")
+            .Replace(":8182", $":{primaryPort + 1}")
+            .Replace(":8183", $":{cachePort}");
+        int secondBlock = tour.IndexOf("\n```\n", StringComparison.Ordinal) + "\n```\n".Length;
+
+        await Transcript.Read(tour[..secondBlock]).RunAndCompareAsync(directory.Path);
+
+        // While a person reads on, the secondary catches up, and the cache node polls the primary for the first time.
+        // From then on it keeps copies, and also absences.
+        using var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{cachePort}") };
+        await Eventually.TrueAsync(async () =>
+            (await http.GetStringAsync("/v1/cluster")).Contains("\"role\":\"secondary\"", StringComparison.Ordinal)
         );
+        await Eventually.TrueAsync(async () =>
+        {
+            using HttpResponseMessage miss = await http.GetAsync("/v1/kv/absent");
+            return miss.Headers.TryGetValues("Cache-Status", out IEnumerable<string>? status)
+                && status.Single().EndsWith("; hit", StringComparison.Ordinal);
+        });
 
-        string printed = await transcript.RunAndCompareAsync(directory.Path);
-
-        Assert.Contains($"\"primary\":\"{lastPrimary}\"", printed, StringComparison.Ordinal);
+        return await Transcript.Read(tour[secondBlock..]).RunAndCompareAsync(directory.Path);
     }
 
     private static async Task<(int Exit, string Output)> RunAsync(string line, string directory)
@@ -139,4 +191,7 @@ public sealed partial class DemoTests
 
     [GeneratedRegex(@"^\s*curl .*$", RegexOptions.Multiline)]
     private static partial Regex CurlLine();
+
+    [GeneratedRegex(@"^diststore_whohas_answers\w*\{.*""node-3"".*\} [1-9]", RegexOptions.Multiline)]
+    private static partial Regex AnswersMetric();
 }

@@ -1,9 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using Diststore.EndToEnd.Tests.Harness;
-using Diststore.Tests.Common;
 
-namespace Diststore.EndToEnd.Tests.Hosting;
+namespace Diststore.Tests.Common;
 
 /// <summary>
 /// The commands of a page, and the output that the page shows for them. They come from three kinds of blocks:

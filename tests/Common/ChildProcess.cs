@@ -2,9 +2,8 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
-using Diststore.Tests.Common;
 
-namespace Diststore.EndToEnd.Tests.Harness;
+namespace Diststore.Tests.Common;
 
 /// <summary>
 /// A program that a test started. Its output goes to a file. Signals go to this process id only. Programs that still

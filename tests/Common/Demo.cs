@@ -1,8 +1,6 @@
 using System.Net;
-using Diststore.EndToEnd.Tests.Harness;
-using Diststore.Tests.Common;
 
-namespace Diststore.EndToEnd.Tests.Hosting;
+namespace Diststore.Tests.Common;
 
 /// <summary>Starts several nodes in one process, as the README does with <c>--nodes</c>.</summary>
 internal static class Demo

@@ -1,6 +1,6 @@
 using Diststore.Tests.Common;
 
-namespace Diststore.EndToEnd.Tests.Hosting;
+namespace Diststore.Integration.Tests;
 
 /// <summary>The output directories contain only files that the programs need.</summary>
 public sealed class OutputFilesTests
