@@ -96,7 +96,7 @@ public sealed class CollectionTests
         Assert.NotEqual(names[..30], ElementsOf(await client.AskAsync("SPOP k 30")));
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData("hash", "HSCAN", "HDEL")]
     [InlineData("set", "SSCAN", "SREM")]
     [InlineData("zset", "ZSCAN", "ZREM")]
@@ -165,7 +165,7 @@ public sealed class CollectionTests
         );
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Commands_at_the_ends_of_a_list_do_not_read_the_rest_and_one_that_reads_too_much_changes_nothing()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync();
@@ -195,7 +195,7 @@ public sealed class CollectionTests
         );
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task An_intersection_reads_little_of_a_large_set_and_a_union_that_writes_too_much_changes_nothing()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync();

@@ -200,7 +200,7 @@ public sealed class ScriptFunctionTests
 
     // Scripts compare encodings with stored ones, so the bytes must never change. The digest is from an independent
     // implementation in Lua.
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void The_encodings_of_random_values_stay_the_same()
     {
         const string Script = """
@@ -327,7 +327,7 @@ public sealed class ScriptFunctionTests
         Assert.NotEqual(Run(Script, seed: 1), Run(Script, seed: 2));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void Compiled_scripts_are_dropped_beyond_a_limit()
     {
         string large = $"return #'{new string('x', 250_000)}'";

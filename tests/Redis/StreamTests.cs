@@ -143,7 +143,7 @@ public sealed class StreamTests
         Assert.Equal(":350", At(2001, "XLEN s"));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Workers_get_a_part_of_a_backlog_that_exceeds_the_limit_of_a_reply()
     {
         const int Entries = 17; // of 1 MiB each, which is more than a normal reply may have
@@ -171,7 +171,7 @@ public sealed class StreamTests
             string.Join(' ', Regex.Matches(await client.AskAsync(command), @"\d+-\d+").Select(static id => id.Value));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_read_of_one_long_entry_does_not_read_its_neighbors()
     {
         const int ValueBytes = 16 << 20; // two of them exceed the limit for reads

@@ -88,7 +88,7 @@ public sealed class RestartPermitTests
         await Assert.ThrowsAsync<MetadataUnavailableException>(() => waiter);
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_voter_must_not_stop_while_another_one_is_down(bool isPortEdited)

@@ -72,7 +72,7 @@ public sealed class RosterTests
         Assert.Equal(["c", "db-4:12111"], report.Voters.Select(static voter => $"{voter}"));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Only_the_latest_down_nodes_stay_in_the_table()
     {
         for (int number = 0; number <= MembershipDocument.MaxDownNodes; number++)

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.ComponentModel.DataAnnotations;
 using System.Reflection;
 using System.Text;
@@ -115,6 +116,8 @@ public sealed class SettingsDocumentTests
 
     private sealed record Setting(string Section, PropertyInfo Property, string Text)
     {
+        private static readonly ConcurrentDictionary<string, XDocument> Comments = new(); // by the name of their file
+
         public string Name => $"{Section}:{Property.Name}";
 
         public RangeAttribute? Range => Property.GetCustomAttribute<RangeAttribute>();
@@ -141,8 +144,8 @@ public sealed class SettingsDocumentTests
         private string? Comment(string tag)
         {
             Type type = Property.DeclaringType!;
-            XElement member = XDocument
-                .Load(Path.ChangeExtension(type.Assembly.Location, "xml"))
+            XElement member = Comments
+                .GetOrAdd(Path.ChangeExtension(type.Assembly.Location, "xml"), XDocument.Load)
                 .Descendants("member")
                 .Single(one => one.Attribute("name")!.Value == $"P:{type.FullName}.{Property.Name}");
             return member.Element(tag) is { } element ? Regex.Replace(element.Value.Trim(), @"\s+", " ") : null;

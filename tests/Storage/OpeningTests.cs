@@ -158,7 +158,7 @@ public sealed class OpeningTests : IDisposable
         Assert.Equal(500, store.State.Entries);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_changed_byte_of_the_watermark_does_not_condemn_a_whole_store()
     {
         await MakeAsync();

@@ -154,7 +154,7 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
         static string Numbers(int count) => string.Join(' ', Enumerable.Range(0, count));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task An_element_above_the_limit_of_a_normal_command_is_shown()
     {
         const int Fields = 5;

@@ -54,7 +54,7 @@ public sealed class KeyListerTests : IAsyncLifetime
         Assert.InRange(pages, 3, 20);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_page_with_only_deleted_keys_continues()
     {
         string[] deleted = [.. Enumerable.Range(0, HeaderScan.MaxRows + 10).Select(static i => $"a{i:D5}")];

@@ -10,7 +10,7 @@ public sealed class VoterTests
 {
     private static readonly Guid MetadataId = Guid.NewGuid();
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_voter_that_cannot_write_its_state_does_not_vote_until_it_can()
     {
         ProposalOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>

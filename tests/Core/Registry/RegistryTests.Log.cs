@@ -6,7 +6,7 @@ namespace Diststore.Core.Tests.Registry;
 /// <content>The registry's log while its storage refuses views.</content>
 public sealed partial class RegistryTests
 {
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_storage_that_refuses_views_is_logged_once_per_reason_and_at_the_end()
     {
         var log = new Lines();

@@ -37,7 +37,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
 
     public Task DisposeAsync() => _node.StopAsync();
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task The_full_rate_never_ends_in_busy_not_even_after_a_failover()
     {
         long steady = await WriteForAsync(TimeSpan.FromMinutes(6), WritesPerSecond);
@@ -51,7 +51,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         Assert.Equal(0, _store.State.Idempotency.Count);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Beyond_the_limit_writes_are_refused_until_records_expire()
     {
         WriteResult result;

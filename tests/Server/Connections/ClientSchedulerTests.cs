@@ -51,7 +51,7 @@ public sealed class ClientSchedulerTests
         Assert.InRange(most, 1, 2);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Other_work_of_the_pool_does_not_wait_for_the_queue()
     {
         var queue = new ClientScheduler(maxWorkers: 1);

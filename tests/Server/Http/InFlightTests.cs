@@ -152,7 +152,7 @@ public sealed class InFlightTests : IAsyncLifetime
         Assert.Empty(_server.Store.Replicated.Keys.Except(["long"]));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Pipelined_requests_are_not_buffered_without_limit()
     {
         // The first request never ends, so the server soon stops reading further ones.

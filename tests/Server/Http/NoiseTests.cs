@@ -331,7 +331,7 @@ public sealed class NoiseTests(ITestOutputHelper output)
     }
 
     // The random inputs rarely announce a long body on a route that accepts it.
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData("HTTP/1.0", 70_000)]
     [InlineData("HTTP/1.1", JsonBody.MaxBytes)]
     public async Task A_long_body_of_zeros_is_refused_as_invalid_JSON(string version, int length)

@@ -14,7 +14,7 @@ public sealed class BoundsTests
 
     private static readonly string Largest = new('x', 4 * MiB);
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_value_of_the_largest_size_works_and_a_larger_result_is_never_built()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync();
@@ -122,7 +122,7 @@ public sealed class BoundsTests
         Assert.InRange(done.Max(), 2, 4);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Clients_that_do_not_read_or_send_half_commands_stay_within_the_memory_limit()
     {
         const long Limit = 16 * MiB;
@@ -147,7 +147,7 @@ public sealed class BoundsTests
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task The_replies_of_a_client_that_reads_late_are_complete_and_in_order()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync();

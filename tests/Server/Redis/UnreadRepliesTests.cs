@@ -19,7 +19,7 @@ public sealed class UnreadRepliesTests
 
     private readonly TestTime _time = new();
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_pipeline_that_is_sent_before_any_reply_is_read_gets_all_replies()
     {
         const int Commands = 2000;
@@ -91,7 +91,7 @@ public sealed class UnreadRepliesTests
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_client_that_reads_while_it_sends_may_send_more_than_the_memory_limit()
     {
         const int Commands = 300;
@@ -214,7 +214,7 @@ public sealed class UnreadRepliesTests
         subscribers.ForEach(static client => client.Dispose());
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_pipeline_that_has_met_the_memory_limit_goes_on_when_memory_is_free_again()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(

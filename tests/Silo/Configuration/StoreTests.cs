@@ -35,7 +35,7 @@ public sealed class StoreTests : IAsyncLifetime
         _folder.Dispose();
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(Both, Both, Serves, Serves)]
     [InlineData(Both, Requires, Serves, Serves)]
     [InlineData(Both, "", Serves, "set Diststore:Security:RequireTokens=true")]

@@ -15,7 +15,7 @@ public sealed class MetadataTests(ITestOutputHelper output)
     private static readonly TimeSpan FaultDuration = TimeSpan.FromSeconds(20);
 
     /// <summary>A run is short, so each seed of <see cref="ProtocolTests"/> stands for several.</summary>
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
     public void The_register_has_one_history(int from, int to)
     {

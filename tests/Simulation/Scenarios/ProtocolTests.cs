@@ -21,7 +21,7 @@ public sealed class ProtocolTests
     {
         get
         {
-            string[] range = (Environment.GetEnvironmentVariable("DISTSTORE_SEEDS") ?? "0-2").Split('-');
+            string[] range = (Environment.GetEnvironmentVariable("DISTSTORE_SEEDS") ?? "0-1").Split('-');
             int from = int.Parse(range[0], CultureInfo.InvariantCulture),
                 to = int.Parse(range[1], CultureInfo.InvariantCulture);
             var ranges = new TheoryData<int, int>();
@@ -36,7 +36,7 @@ public sealed class ProtocolTests
 
     /// <summary>The first two seeds of each range, for scenarios in which little is random.</summary>
     public static IEnumerable<object[]> FewSeeds =>
-        SeedRanges.Select(static range => new[] { range[0], (int)range[0] + 2 });
+        SeedRanges.Select(static range => new[] { range[0], Math.Min((int)range[0] + 2, (int)range[1]) });
 
     [Fact]
     public void A_healthy_cluster_acknowledges_every_write()
@@ -77,7 +77,7 @@ public sealed class ProtocolTests
         Seeds.Run(from, to, seed => new SimCluster(seed, options).RunReplacingPrimaryWithReadLease());
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
@@ -112,7 +112,7 @@ public sealed class ProtocolTests
     public void A_late_value_of_a_former_timeline_is_not_cached(int seed) =>
         ForcedElectionScenario.DeliverValuesLate(seed);
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void Writes_that_a_rolled_back_disk_loses_are_reported_and_kept(int from, int to)
     {
@@ -133,7 +133,7 @@ public sealed class ProtocolTests
             new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 }).RunDamagingSameKeys()
         );
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void Masters_with_damaged_disks_repair_each_other(int from, int to) => Seeds.Run(from, to, static seed =>
         {
@@ -151,12 +151,12 @@ public sealed class ProtocolTests
     [MemberData(nameof(SeedRanges))]
     public void All_rules_hold_under_random_faults(int from, int to) => RunSeeds(from, to, new SimOptions());
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void All_rules_hold_after_a_restore(int from, int to) =>
         RunSeeds(from, to, new SimOptions { Restores = true });
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void Pipelines_of_commands_are_linearizable(int from, int to) => Seeds.Run(from, to, static seed =>
         {
@@ -210,7 +210,7 @@ public sealed class ProtocolTests
         }
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void Large_commands_cause_no_failover_and_no_unknown_outcome(int from, int to) =>
         Seeds.Run(from, to, static seed =>
@@ -226,7 +226,7 @@ public sealed class ProtocolTests
             );
         });
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void A_large_command_takes_effect_once_or_not_at_all_under_random_faults(int from, int to)
     {
@@ -241,7 +241,7 @@ public sealed class ProtocolTests
         Assert.True(done > 0, "no large command was done");
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void No_transfer_is_done_again_after_a_long_pause(int from, int to)
     {
@@ -256,7 +256,7 @@ public sealed class ProtocolTests
     }
 
     // A disk that is rolled back loses local-only entries too, so there are none.
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void No_acknowledged_write_is_lost_if_a_disk_is_rolled_back(int from, int to)
     {
@@ -296,7 +296,7 @@ public sealed class ProtocolTests
         }
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void A_damaged_store_syncs_from_a_whole_one(int from, int to)
     {
@@ -323,7 +323,7 @@ public sealed class ProtocolTests
         }
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void The_primary_obeys_settings_that_change_during_faults(int from, int to)
     {

@@ -9,7 +9,7 @@ public sealed class QueueTests
 {
     private const int SeedsForMeans = 10;
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
     public void Each_job_reaches_a_worker_under_random_faults(int from, int to)
     {

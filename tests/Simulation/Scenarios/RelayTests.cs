@@ -209,7 +209,7 @@ public sealed class RelayTests
         Assert.Equal(["+PONG", "# Persistence", "loading:0"], Send(cut, "PING", "INFO persistence"));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void Sentinel_names_the_primary_unless_the_node_relays_or_is_isolated_for_3_s()
     {
         SimNode cut = ElectMasters();

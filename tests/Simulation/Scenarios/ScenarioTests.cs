@@ -289,7 +289,7 @@ public sealed class ScenarioTests
         Assert.Null(Changes(secondary.Name, shown).Refusal);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void A_damaged_store_is_kept_until_another_master_is_whole_after_a_later_write()
     {
         Put("key", 1);
@@ -310,7 +310,7 @@ public sealed class ScenarioTests
         Assert.Empty(damaged.QuarantinedStores);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void A_damaged_store_with_lost_writes_is_reported_and_never_deleted()
     {
         SimNode newer = LoseWrites(restartsBefore: false);
@@ -414,7 +414,7 @@ public sealed class ScenarioTests
         Assert.Equal((NodeRole.Cache, 2L), (back.Role, back.Keys));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void The_first_view_is_reported_as_lost_only_if_it_is()
     {
         _cluster.RunFor(SettlingTime);

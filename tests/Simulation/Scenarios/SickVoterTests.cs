@@ -9,7 +9,7 @@ public sealed class SickVoterTests(ITestOutputHelper output)
 {
     private const int SeedCount = 10;
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(50)]
     [InlineData(1000)]
     [InlineData(4000)]

@@ -36,7 +36,7 @@ public sealed class TombstoneRangesTests : IDisposable
         }
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(1)]
     [InlineData(2)]
     public async Task Snapshots_of_any_age_list_their_keys_during_random_writes(int seed)

@@ -209,7 +209,7 @@ public sealed class JsonBodyTests
         );
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void Random_bodies_are_refused_or_read_as_JsonDocument_reads_them()
     {
         int read = 0;

@@ -16,7 +16,7 @@ public sealed class ListenerBoundsTests
 
     private readonly RedisServices _services = new FakeCluster().RedisServices;
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Beyond_64_MiB_of_channels_a_subscription_is_refused_until_another_one_ends()
     {
         FakeListener greedy = new(_services),
@@ -34,7 +34,7 @@ public sealed class ListenerBoundsTests
         Assert.Equal((false, true, false), (greedy.IsDisconnected, other.IsDisconnected, next.IsDisconnected));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Beyond_64_MiB_of_tracked_keys_the_client_with_the_most_drops_all()
     {
         FakeListener greedy = new(_services),

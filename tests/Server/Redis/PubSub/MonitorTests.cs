@@ -60,7 +60,7 @@ public sealed partial class MonitorTests
         Assert.Equal(["+OK", "+PONG"], await monitor.SendAsync("AUTH a", "PING"));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_slow_monitor_is_disconnected_and_a_slow_subscriber_stays()
     {
         RedisServices services = new FakeCluster().RedisServices;
