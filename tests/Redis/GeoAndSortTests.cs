@@ -86,7 +86,8 @@ public sealed class GeoAndSortTests
         bool isStored = keys.Contains(' ');
 
         Assert.Equal(keys.Split(' '), command.Keys);
-        Assert.Equal((isStored, isStored), (!command.IsQuery, command.Flags.HasFlag(CommandFlags.Grows)));
+        Assert.Equal(!isStored, command.IsQuery);
+        Assert.Equal(isStored, command.Flags.HasFlag(CommandFlags.Grows));
         Assert.True(_engine.IsValid(command));
         Assert.Equal(!isStored, _engine.IsValid(command with { Flags = command.Flags & ~CommandFlags.Write }));
     }

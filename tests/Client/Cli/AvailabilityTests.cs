@@ -114,7 +114,16 @@ public sealed class AvailabilityTests
     {
         ClusterObservation seen = Healthy with { Registry = registry, InSync = isPair ? [A, B] : [A] };
         Availability now = Availability.Of(seen);
-        Assert.Equal((true, level == 0), (now.IsWritable, now.NoFailoverReason is null));
+        Assert.True(now.IsWritable, now.Reason);
+        if (level == 0)
+        {
+            Assert.Null(now.NoFailoverReason);
+        }
+        else
+        {
+            Assert.NotNull(now.NoFailoverReason);
+        }
+
         await SaysAsync(seen, now, (HealthLevel)level);
     }
 

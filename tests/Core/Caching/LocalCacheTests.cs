@@ -237,7 +237,9 @@ public sealed class LocalCacheTests
         Task<int> first = calls.JoinAsync("a", AskAsync, out bool firstJoined);
         Task<int> second = calls.JoinAsync("a", AskAsync, out bool secondJoined);
         Task<int> other = calls.JoinAsync("b", static () => Task.FromResult(2), out bool otherJoined);
-        Assert.Equal((false, true, false), (firstJoined, secondJoined, otherJoined));
+        Assert.False(firstJoined);
+        Assert.True(secondJoined);
+        Assert.False(otherJoined);
         Assert.Equal(2, await other);
 
         answer.SetException(new InvalidOperationException("lost"));

@@ -95,7 +95,9 @@ public sealed class RecentChangesTests
     public void A_position_that_is_ahead_stays()
     {
         InvalidationPage page = PageAfter(105);
-        Assert.Equal((new LogPosition(1, 105), true, false), (page.Through, page.Changes.IsEmpty, page.RequiresReset));
+        Assert.Equal(new LogPosition(1, 105), page.Through);
+        Assert.Empty(page.Changes);
+        Assert.False(page.RequiresReset);
         Assert.True(_changes.PageAfter(null, TimeSpan.Zero).RequiresReset);
     }
 

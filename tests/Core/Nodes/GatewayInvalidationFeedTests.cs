@@ -36,13 +36,17 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     public async Task The_first_poll_requires_a_reset_and_the_next_one_gets_all_changes()
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);
-        Assert.Equal((true, true, 1), (first.Page.RequiresReset, first.Page.IsComplete, first.Page.Through.Sequence));
+        Assert.True(first.Page.RequiresReset);
+        Assert.True(first.Page.IsComplete);
+        Assert.Equal(1, first.Page.Through.Sequence);
         Assert.Equal(_node.KnownView!.Timeline, first.Page.Timeline);
 
         await PutAsync("b");
         await PutAsync("c");
         GatewayInvalidationReply next = await AskAsync(first, Long);
-        Assert.Equal((false, true, 3), (next.Page.RequiresReset, next.Page.IsComplete, next.Page.Through.Sequence));
+        Assert.False(next.Page.RequiresReset);
+        Assert.True(next.Page.IsComplete);
+        Assert.Equal(3, next.Page.Through.Sequence);
         Assert.Equal(["b", "c"], next.Page.Changes.Select(static change => change.Key));
     }
 
@@ -83,7 +87,10 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
         InvalidationPage page = (
             await AskAsync(first with { Page = first.Page with { Through = ahead } }, TimeSpan.Zero)
         ).Page;
-        Assert.Equal((false, ahead, 0, true), (page.RequiresReset, page.Through, page.Changes.Length, page.IsComplete));
+        Assert.False(page.RequiresReset);
+        Assert.Equal(ahead, page.Through);
+        Assert.Empty(page.Changes);
+        Assert.True(page.IsComplete);
     }
 
     [Fact, Trait("Category", "long")]

@@ -140,8 +140,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Assert.Equal(which == 2 ? ReadOutcome.NotCached : ReadOutcome.Found, result.Read.Outcome);
         Assert.Equal(which == 2 ? 0 : 2, _pair.Fetches.Count);
         Assert.All(_pair.Fetches, asked =>
-            Assert.Equal((which == 0, which == 1 ? 100 : 0), (asked.IsStrong, asked.MinSequence))
-        );
+        {
+            Assert.Equal(which == 0, asked.IsStrong);
+            Assert.Equal(which == 1 ? 100 : 0, asked.MinSequence);
+        });
         if (which == 2)
         {
             Assert.StartsWith("keys[1]:", result.Read.Detail, StringComparison.Ordinal);

@@ -170,7 +170,9 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         MasterView view = _node.KnownView!;
         var request = new InvalidationRequest(view.Epoch, false, view.Timeline, new LogPosition(view.Epoch, 1));
         InvalidationPage told = (await _node.Api.Primary.GetInvalidationsAsync(request)).Value!.Page;
-        Assert.Equal((true, false, _store.State.Applied), (told.IsComplete, told.RequiresReset, told.Through));
+        Assert.True(told.IsComplete);
+        Assert.False(told.RequiresReset);
+        Assert.Equal(_store.State.Applied, told.Through);
         Assert.DoesNotContain(told.Changes, static change => SystemKeys.IsSystem(change.Key));
     }
 

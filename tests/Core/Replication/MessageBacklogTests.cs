@@ -30,7 +30,9 @@ public sealed class MessageBacklogTests
 
         Assert.Equal(all[..4], first.Messages!);
         Assert.Equal(all[4..], second.Messages!);
-        Assert.Equal((true, false, _backlog.End), (first.HasMore, second.HasMore, second.Position));
+        Assert.True(first.HasMore);
+        Assert.False(second.HasMore);
+        Assert.Equal(_backlog.End, second.Position);
         Assert.Equal([all[1], all[3], all[5]], _backlog.Read(LogPosition.Zero, withEvents: false).Messages!);
     }
 

@@ -63,10 +63,10 @@ public sealed class SystemKeysTests : IAsyncLifetime
             Reply<ListResult> listed = await Running.ListAsync(
                 new ListQuery(prefix, After: null, Limit: 9, Fields: fields)
             );
-            Assert.Equal(
-                (true, 0, 0, null),
-                (listed.Value is not null, listed.Value!.Keys.Length, listed.Value!.Count, listed.Value!.Next)
-            );
+            Assert.NotNull(listed.Value);
+            Assert.Empty(listed.Value.Keys);
+            Assert.Equal(0, listed.Value.Count);
+            Assert.Null(listed.Value.Next);
         }
 
         Reply<ListResult> afterPrefix = await Running.ListAsync(new ListQuery(Prefix: "", After: prefix, Limit: 9));
@@ -87,11 +87,15 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
         InvalidationPage recent = await FollowAsync(new LogPosition(1, 4));
         Assert.Equal(["a"], recent.Changes.Select(static change => change.Key));
-        Assert.Equal((_store.State.Applied, true, false), (recent.Through, recent.IsComplete, recent.RequiresReset));
+        Assert.Equal(_store.State.Applied, recent.Through);
+        Assert.True(recent.IsComplete);
+        Assert.False(recent.RequiresReset);
 
         InvalidationPage earlier = await FollowAsync(old);
         Assert.Equal(["older", "a"], earlier.Changes.Select(static change => change.Key));
-        Assert.Equal((_store.State.Applied, true, false), (earlier.Through, earlier.IsComplete, earlier.RequiresReset));
+        Assert.Equal(_store.State.Applied, earlier.Through);
+        Assert.True(earlier.IsComplete);
+        Assert.False(earlier.RequiresReset);
         Assert.True((await FollowAsync(_store.State.Applied)).IsComplete);
 
         async Task<InvalidationPage> FollowAsync(LogPosition since) =>

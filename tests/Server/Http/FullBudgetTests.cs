@@ -53,7 +53,8 @@ public sealed class FullBudgetTests : IAsyncLifetime
         Assert.Equal((503, "1"), (refused.Status, refused.Header("Retry-After")));
         _time.AdvanceSeconds(2);
         Answer answer = await _server.SendAsync(method, target, headers, body);
-        Assert.Equal((200, true), (answer.Status, answer.Body.Length > Unit / 2));
+        Assert.Equal(200, answer.Status);
+        Assert.InRange(answer.Body.Length, (Unit / 2) + 1, int.MaxValue);
         await Eventually.TrueAsync(() => _memory.ReservedBytes == 0);
     }
 

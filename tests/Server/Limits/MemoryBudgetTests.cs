@@ -63,10 +63,12 @@ public sealed class MemoryBudgetTests
         PassSecond();
         Assert.False(trickling.TryReserve(1));
         Assert.True(asking.TryReserve(Quarter));
-        Assert.Equal((true, false), (trickling.HasEnded, stopped.HasEnded));
+        Assert.True(trickling.HasEnded);
+        Assert.False(stopped.HasEnded);
         Assert.True(asking.TryReserve(Quarter));
         Assert.False(_budget.Occupy(0).TryReserve(1));
-        Assert.Equal((true, false), (stopped.HasEnded, quick.HasEnded));
+        Assert.True(stopped.HasEnded);
+        Assert.False(quick.HasEnded);
 
         void PassSecond()
         {
@@ -93,9 +95,12 @@ public sealed class MemoryBudgetTests
         }
 
         writer.Charge(Quarter);
-        Assert.Equal((true, false, false), (early.HasEnded, late.HasEnded, executing.HasEnded));
+        Assert.True(early.HasEnded);
+        Assert.False(late.HasEnded);
+        Assert.False(executing.HasEnded);
         writer.Charge(3 * Quarter);
-        Assert.Equal((true, false), (executing.HasEnded, small.HasEnded));
+        Assert.True(executing.HasEnded);
+        Assert.False(small.HasEnded);
 
         early.Release(1);
         early.Charge(Quarter);

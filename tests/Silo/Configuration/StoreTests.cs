@@ -125,10 +125,9 @@ public sealed class StoreTests : IAsyncLifetime
         foreach (Process node in await StartAsync(Both, Both, Both))
         {
             await node.LoadAsync();
-            Assert.Equal(
-                (true, false, 2),
-                (node.Copy.Accepts("admin"), node.Copy.Accepts("old"), node.Copy.Settings.MinInSync)
-            );
+            Assert.True(node.Copy.Accepts("admin"));
+            Assert.False(node.Copy.Accepts("old"));
+            Assert.Equal(2, node.Copy.Settings.MinInSync);
             Assert.False(changed.IsNewerThan(node.Copy.Current.Version));
             Assert.Empty(node.Settings.CurrentWarnings);
         }
@@ -141,7 +140,8 @@ public sealed class StoreTests : IAsyncLifetime
         await StopAllAsync();
         Process edited = (await StartAsync($"{Both},new Data:MaxBytes=2GiB", Both, Both))[0];
 
-        Assert.Equal((false, 1L << 30), (edited.Copy.Accepts("new"), edited.Copy.Settings.DataMaxBytes));
+        Assert.False(edited.Copy.Accepts("new"));
+        Assert.Equal(1L << 30, edited.Copy.Settings.DataMaxBytes);
         Assert.Collection(
             edited.Settings.CurrentWarnings,
             static warning => Assert.EndsWith("diststore config set Data:MaxBytes '2 GiB'", warning),
@@ -157,7 +157,8 @@ public sealed class StoreTests : IAsyncLifetime
         await node.ChangeAsync(Create("shop") with { Settings = new() { ["Redis:Scripts"] = "false" } });
 
         ConfigurationCopy copy = (await StartAsync($"{Both} Data:MaxBytes=2"))[0].Copy;
-        Assert.Equal((true, false), (copy.Accepts("shop"), copy.Accepts("old")));
+        Assert.True(copy.Accepts("shop"));
+        Assert.False(copy.Accepts("old"));
         Assert.Equal((2, false), (copy.Settings.DataMaxBytes, copy.Settings.AllowsScripts));
         Assert.Contains(
             "RequireTokens=true",

@@ -53,15 +53,24 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         (SimNode primary, SimNode secondary) = (_cluster.Masters[0], _cluster.Masters[1]);
 
-        (bool, bool) areDone = Call(primary, async node =>
+        (bool isFirstDone, bool isSecondDone) = Call(primary, async node =>
         {
             Task<RoleResult> first = node.Api.Named.StepDownAsync();
             Task<RoleResult> second = secondary.Node!.Api.Named.StepDownAsync();
             return ((await first).IsDone, (await second).IsDone);
         });
 
-        Assert.Equal((View.Primary.Name != primary.Name, View.RoleOf(secondary.Name) == NodeRole.Cache), areDone);
-        Assert.NotEqual((false, false), areDone);
+        string primaryNow = View.Primary.Name;
+        NodeRole roleNow = View.RoleOf(secondary.Name);
+        Assert.True(
+            isFirstDone == (primaryNow != primary.Name),
+            $"the step-down of {primary.Name} returned {isFirstDone}, but the primary is {primaryNow}"
+        );
+        Assert.True(
+            isSecondDone == (roleNow == NodeRole.Cache),
+            $"the step-down of {secondary.Name} returned {isSecondDone}, but its role is {roleNow}"
+        );
+        Assert.True(isFirstDone || isSecondDone, "neither master stepped down");
     }
 
     [Fact]

@@ -251,7 +251,8 @@ public abstract partial class StoreContract
 
         Assert.Equal(["a", "b"], first.Keys);
         Assert.Equal(["c"], second.Keys);
-        Assert.Equal((true, false), (first.HasMore, second.HasMore));
+        Assert.True(first.HasMore);
+        Assert.False(second.HasMore);
         Assert.Empty((await Store.ScanLocalOnlyAsync("c", null, 3)).Keys);
         Assert.Equal(["b"], (await Store.ScanLocalOnlyAsync("a", "b", 100)).Keys);
         Assert.Empty((await Store.ScanLocalOnlyAsync(null, "0", 100)).Keys);

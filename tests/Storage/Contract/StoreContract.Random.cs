@@ -128,15 +128,11 @@ public abstract partial class StoreContract
                     await SyncChangesAsync(from, to, epoch, maxBytes);
                     Assert.Equal(await ContentAsync(from), (await ContentAsync(to)).AsEnumerable());
                     Assert.Equal(
-                        (from.State.Applied, from.State.Entries, from.State.LiveBytes, true, true),
-                        (
-                            to.State.Applied,
-                            to.State.Entries,
-                            to.State.LiveBytes,
-                            to.State.IsFullySynced,
-                            to.State.CompactedThrough >= from.State.CompactedThrough
-                        )
+                        (from.State.Applied, from.State.Entries, from.State.LiveBytes),
+                        (to.State.Applied, to.State.Entries, to.State.LiveBytes)
                     );
+                    Assert.True(to.State.IsFullySynced);
+                    Assert.InRange(to.State.CompactedThrough, from.State.CompactedThrough, long.MaxValue);
                     Assert.Equal(
                         (await from.ReadExpiredAsync(DateTimeOffset.MaxValue, int.MaxValue)).OrderBy(ByVersion),
                         (await to.ReadExpiredAsync(DateTimeOffset.MaxValue, int.MaxValue)).OrderBy(ByVersion)

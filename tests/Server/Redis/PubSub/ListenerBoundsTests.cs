@@ -31,7 +31,9 @@ public sealed class ListenerBoundsTests
 
         var next = new FakeListener(_services);
         Assert.Null(await next.ExecuteAsync($"SUBSCRIBE {Name(0)}"));
-        Assert.Equal((false, true, false), (greedy.IsDisconnected, other.IsDisconnected, next.IsDisconnected));
+        Assert.False(greedy.IsDisconnected);
+        Assert.True(other.IsDisconnected);
+        Assert.False(next.IsDisconnected);
     }
 
     [Fact, Trait("Category", "long")]

@@ -79,7 +79,9 @@ public sealed partial class MonitorTests
             Assert.EndsWith($"{value}\"", fast.TakePushes(), StringComparison.Ordinal);
         }
 
-        Assert.Equal((true, false, false), (slow.IsDisconnected, fast.IsDisconnected, subscriber.IsDisconnected));
+        Assert.True(slow.IsDisconnected);
+        Assert.False(fast.IsDisconnected);
+        Assert.False(subscriber.IsDisconnected);
     }
 
     [Fact]
