@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by run and nightly: installs what the tests need, runs steps with time limits, and reports.
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 results=$(mktemp -d "${TMPDIR:-/tmp}/diststore-ci.XXXXXX")
 small=$results/small
@@ -140,5 +140,5 @@ if mount -t tmpfs -o size=400m tmpfs "$medium" 2>/dev/null; then export DISTSTOR
 if ! setpriv --reuid=65534 --regid=65534 --clear-groups test -r "$PWD/README.md"; then
   chmod o+x . "$results"
   mkdir "$here"
-  if mount --bind . "$here" 2>/dev/null; then cd "$here"; fi
+  if mount --bind . "$here" 2>/dev/null; then cd "$here" || exit; fi
 fi

@@ -190,6 +190,7 @@ run_silo() {
 }
 
 # start_silos OPTION...: starts three silos.
+# shellcheck disable=SC2120 # the options are optional
 start_silos() {
   local number
   for number in 1 2 3; do run_silo "$number" "$@"; done
@@ -197,6 +198,7 @@ start_silos() {
 }
 
 # start_gateway OPTION...
+# shellcheck disable=SC2120 # the options are optional
 start_gateway() {
   start gateway dotnet "$(program src/Gateway Diststore.Gateway)" "${common[@]}" \
     --Diststore:Cluster:Join="$(first_nodes 3 $((base + 4)))" --Diststore:Http:Port=$((base + 1)) "$@"
@@ -345,8 +347,8 @@ write_on() {
 # start_writers ARGUMENT...: does the same with any command of the load generator that answers input lines.
 start_writers() {
   coproc load { exec dotnet "$(program bench/Load Diststore.Load)" "$@" 2>>"$work/load.log"; }
-  pids+=("$load_PID")
-  pid_of[load]=$load_PID
+  pids+=("$!")
+  pid_of[load]=$!
 }
 # since: prints the writers' statistics since the last call: "outage-ms acknowledged failed".
 since() {
@@ -356,6 +358,7 @@ since() {
   echo "$now"
 }
 end_writing() {
+  # shellcheck disable=SC1083,SC2093 # closes the descriptor in an array's element, which ShellCheck cannot parse
   exec {load[1]}>&-
   wait "${pid_of[load]}"
 }

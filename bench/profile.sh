@@ -28,14 +28,14 @@ shares() {
 profile() {
   local role number profiles=()
   load_with put "$2" $((seconds + 2)) "$url" "/v1/kv/$RANDOM-" >"$work/asked" &
-  local load=$!
+  local loader=$!
   sleep 1
   for role in primary secondary; do
     number=$(cluster_of 1 | named "$role")
     perf record -q -F 199 -p "${pid_of[silo-$number]}" -o "$work/$role.perf" -- sleep "$seconds" >/dev/null 2>&1 &
     profiles+=("$!")
   done
-  wait "$load" "${profiles[@]}"
+  wait "$loader" "${profiles[@]}"
   for role in primary secondary; do echo "| $1 | $2 | $(cut -d' ' -f1 "$work/asked") | $role | $(shares "$role") |"; done
 }
 

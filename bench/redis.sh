@@ -22,6 +22,7 @@
 #   blocked  the processor time that 1,000 blocked workers add to an idle cluster
 #
 #   bench/redis.sh [ROUNDS [SECONDS [KEYS [MINUTES]]]]        default: 5 rounds of 3 s, a million keys, 10 minutes
+# shellcheck disable=SC2016 # the backticks in the cases are Markdown
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"

@@ -31,8 +31,8 @@ if [[ ${1:-} != --phase ]]; then
   echo "| | seen | target | |"
   echo "| --- | --- | --- | --- |"
   cat "$rows"
-  ! grep -q '| missed |$' "$rows"
-  exit
+  if grep -q '| missed |$' "$rows"; then exit 1; fi
+  exit 0
 fi
 phase=$2 rows=$3
 
@@ -86,12 +86,12 @@ unsample() {
 }
 # grown BEFORE AFTER: prints the largest growth of a process's peak memory, in MiB.
 grown() {
-  local process most=-100000 by
+  local process largest=-100000 by
   for process in "${processes[@]}"; do
     by=$(($(cat "$work/$2.$process") - $(cat "$work/$1.$process")))
-    if ((by > most)); then most=$by; fi
+    if ((by > largest)); then largest=$by; fi
   done
-  echo "$most"
+  echo "$largest"
 }
 
 # writers SECONDS [CONNECTIONS] [BYTES]: prints "posts/s median-µs p99-µs p99.9-µs failed".
@@ -172,6 +172,7 @@ phase_b() {
   before=$(epoch)
   with_writers unmeasured "$window" sleep 1
   with_writers alone "$window" sleep 1
+  # shellcheck disable=SC2329 # called by name
   listings() { load listings --get "${nodes[0]}" --prefix large/ --count 50 --connections 8 >"$work/listed"; }
   with_writers listed.posts "$window" listings
   row "50 listings with limit=1000 of $values values of 4 MiB, 8 at once: keys in each" "$(cat "$work/listed")" '>=' "$values"
@@ -191,7 +192,8 @@ phase_c() {
   last=$(newest)
   say "deleted; the last change is $last"
   # Once the tombstones are removed, a request for the changes since the last delete returns 410.
-  collected() { [[ $(curl -so /dev/null -m 10 -w '%{http_code}' "${nodes[0]}/v1/changes?since=$(sed 's/.*-//' <<<"$last" | awk -v e="${last%-*}" '{ print e "-" $1 - 1 }')&live=false") == 410 ]]; }
+  # shellcheck disable=SC2329 # called by name
+  collected() { [[ $(curl -so /dev/null -m 10 -w '%{http_code}' "${nodes[0]}/v1/changes?since=${last%-*}-$((${last##*-} - 1))&live=false") == 410 ]]; }
   until_done meanwhile collected
   latency "the tombstones of $keys deletes collected"
   row "changes of the epoch" $(($(epoch) - before)) '<=' 0
@@ -210,6 +212,7 @@ phase_d() {
   pids+=("$first" "$second")
   windows without 3
   load expire --urls "$all" --count "$keys" --in "$seconds" --connections 64
+  # shellcheck disable=SC2329 # called by name
   swept() { ! kill -0 "$first" 2>/dev/null && ! kill -0 "$second" 2>/dev/null; }
   until_done meanwhile swept
   latency "$keys keys that expire in the same second"
@@ -295,6 +298,7 @@ phase_g() {
   windows without 3
   compacted=$(compactions)
   redis -n 1 FLUSHDB >/dev/null
+  # shellcheck disable=SC2329 # called by name
   both_compacted() { (($(compactions) >= compacted + 2)); }
   until_done meanwhile both_compacted
   latency "both masters compact $((mib / 2)) MiB"

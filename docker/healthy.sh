@@ -12,7 +12,7 @@ if [[ ${plain,,} == nowhere ]]; then
     port=${Diststore__Https__Port:-$2}
     # The program's own certificate identifies this client too, if the server needs one.
     own=()
-    [[ -z ${Diststore__Https__CertificateFile:-} ]] || own=(-cert "$Diststore__Https__CertificateFile" -key "$Diststore__Https__KeyFile")
+    [[ -z ${Diststore__Https__CertificateFile:-} ]] || own=(-cert "$Diststore__Https__CertificateFile" -key "${Diststore__Https__KeyFile:-}")
     exec 3< <(request | timeout 5 openssl s_client -quiet -connect "$address:$port" "${own[@]}" 2>/dev/null)
 else
     port=${Diststore__Http__Port:-$1}

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Runs the default list of redis-benchmark, which exits at the first error. Prints the names of its tests, and what they
 # have left. Arguments: host, port.
 set -eu

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Uses redis-cli with arguments, with typed commands, for a mass insertion and for a scan. Arguments: host, port.
 set -eu
 host=$1 port=$2
