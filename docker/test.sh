@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the image and tries compose.yaml as the guides say: an import from Redis, "down" and "up" without a variable,
-# tokens, settings, HTTP, the dashboard, monitoring, backup and restore, and the loss of each node under writes.
+# tokens, settings, HTTP, multicast, the dashboard, monitoring, backup and restore, and the loss of each node under writes.
 #
 #   [SDK_IMAGE=...] [RUNTIME_IMAGE=...] docker/test.sh
 #   DISTSTORE_IMAGE=IMAGE docker/test.sh                    tries an image that exists
@@ -142,6 +142,34 @@ check_clients() {
   expect $'127.0.0.1\n'"$redis_port" redis SENTINEL GET-MASTER-ADDR-BY-NAME mymaster
 }
 
+# Prints a field of the cache node, which is the only node that lacks keys.
+cache_node() { http /v1/cluster | grep -o '{[^{}]*"role":"cache"[^{}]*}' | grep -o "\"$1\":\"[^\"]*" | cut -d'"' -f4; }
+http_at() { gateway=$1 http "${@:2}"; }
+
+answered_queries() {
+  sleep 0.4 # the exporter of /metrics repeats its last response for 300 ms
+  http_at "$1" /metrics | awk '/^diststore_whohas_answered_total/ { sum += $2 } END { print sum + 0 }'
+}
+
+# Reads a new key at the cache node, and prints how that node found it.
+read_new_key() {
+  local key=new-$EPOCHREALTIME node mode before value after
+  http "/v1/kv/$key" -X PUT -d found >/dev/null
+  node=$(cache_node url)
+  mode=$(cache_node whoHas)
+  before=$(answered_queries "$node")
+  value=$(http_at "$node" "/v1/kv/$key")
+  after=$(answered_queries "$node")
+  echo "value: $value, answered queries: $((after - before)), mode: $mode, then $(cache_node whoHas)"
+}
+
+# The value alone proves nothing, because a node without an answer asks the primary. Neither does the answer alone,
+# because a node without multicast changes to unicast. On a busy machine an answer can be late, so the read is repeated.
+check_multicast() {
+  step "a miss is answered by multicast"
+  await 'value: found, answered queries: 1, mode: multicast, then multicast' read_new_key
+}
+
 check_refusals() {
   step "only loopback, and only with the token"
   expect "6379/tcp -> 127.0.0.1:$redis_port"$'\n'"8080/tcp -> 127.0.0.1:$http_port" published
@@ -260,6 +288,7 @@ check_import
 check_configuration
 check_down_and_up
 check_clients
+check_multicast
 check_refusals
 check_dashboard
 check_monitoring
