@@ -133,6 +133,8 @@ check_down_and_up() {
 
 check_clients() {
   step "HTTP, Redis and the command line"
+  expect stored http / -d key=greeting -d value=posted
+  expect posted redis GET greeting
   expect OK redis SET greeting hello
   expect hello http /get/greeting
   expect '*' http /v1/kv/answer -X PUT -d 42

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Shows that the tests with real processes find faults. Each patch here plants one in the node, behind the variable
-# DISTSTORE_FAULT, and names the test that must then fail. The tests must be built.
+# Shows that the tests with real processes and sockets find faults. Each patch here plants one in the node, behind the
+# variable DISTSTORE_FAULT. Its line "Found by" names a test project, and the test that must then fail.
 #
 #   tests/EndToEnd/Mutations/run.sh [NAME...]        default: all
 set -euo pipefail
@@ -12,29 +12,27 @@ chmod o+x "$copy" # some tests run the node as another user
 names=("$@")
 if ((${#names[@]} == 0)); then mapfile -t names < <(basename -s .patch "$here"/*.patch); fi
 
-tar -C "$root" --exclude=bin --exclude=obj --exclude=data -cf - src global.json Directory.Build.props Directory.Packages.props | tar -C "$copy" -xf -
-(cd "$copy" && git apply "$here"/*.patch)
-dotnet publish "$copy/src/Silo" -c Release -o "$copy/published/src/Silo" --nologo -v quiet -p:WarningLevel=0
+tar -C "$root" --exclude=bin --exclude=obj --exclude=./data --exclude=.git -cf - . | tar -C "$copy" -xf -
+cd "$copy"
+git apply "$here"/*.patch
+unset DISTSTORE_PROGRAMS # it names programs without the faults
 
-# run_test FAULT TEST
-run_test() {
-  DISTSTORE_FAULT=$1 DISTSTORE_PROGRAMS=$copy/published dotnet test "$root/tests/EndToEnd" -c Release --no-build --nologo \
-    --filter "FullyQualifiedName~$2" >"$copy/test.log" 2>&1
-}
-
-# A node that does not work at all would fail every test.
-run_test none Keys_and_errors_are_the_same || { tail -n 30 "$copy/test.log"; exit 1; }
+# run_test FAULT PROJECT TEST [OPTION...]
+run_test() { DISTSTORE_FAULT=$1 dotnet test "$2" -c Release --nologo --filter "FullyQualifiedName~$3" "${@:4}" >test.log 2>&1; }
 
 missed=0
 for name in "${names[@]}"; do
-  test=$(sed -n 's/^Found by: //p' "$here/$name.patch")
-  run_test "$name" "$test" || true
+  read -r project test < <(sed -n 's/^Found by: //p' "$here/$name.patch")
+
+  # This builds the project. A test that fails without the fault would prove nothing.
+  run_test none "$project" "$test" || { tail -n 30 test.log; exit 1; }
+  run_test "$name" "$project" "$test" --no-build || true
   # The exit code alone would also count a test run that did not start.
-  if message=$(grep -m1 -A2 "^ *Failed .*$test" "$copy/test.log"); then
+  if message=$(grep -m1 -A2 "^ *Failed .*$test" test.log); then
     echo "found $name: $(tail -n 1 <<<"$message" | cut -c1-140)"
   else
     echo "MISSED $name:"
-    tail -n 5 "$copy/test.log"
+    tail -n 5 test.log
     missed=$((missed + 1))
   fi
 done
