@@ -64,6 +64,21 @@ public sealed class PlacementTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public async Task All_nodes_share_one_registry_grain()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output);
+        foreach (InProcessSiloHandle silo in nodes.Silos)
+        {
+            IRegistry registry = silo.SiloHost.Services.GetRequiredService<ITransport>().Registry;
+            Assert.Equal(MasterRegistryGrain.Id, ((IAddressable)registry).GetGrainId());
+            await registry.ReadAsync();
+        }
+
+        IGrainFactory grains = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
+        Assert.Single(await grains.GetGrain<IManagementGrain>(0).GetActiveGrains(MasterRegistryGrain.Id.Type));
+    }
+
+    [Fact]
     public async Task A_poll_that_names_the_current_version_gets_no_members()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 1);

@@ -201,11 +201,20 @@ internal sealed class TestNodes : IAsyncDisposable
     private DatagramSockets CreateSockets(IServiceProvider services)
     {
         var silo = services.GetRequiredService<ILocalSiloDetails>();
+
+        // Linux also delivers to a socket that has not joined its group, if any other socket has. So the group is one
+        // that no other cluster on this machine uses.
+        string group = $"239.193.{_multicastPort / 256}.{_multicastPort % 256}";
         var settings = new SiloSettings
         {
             Node = { Name = silo.Name },
             Silo = { Port = silo.SiloAddress.Endpoint.Port },
-            Multicast = { Enabled = MulticastProbe.Problem is null, Port = _multicastPort },
+            Multicast =
+            {
+                Enabled = MulticastProbe.Problem is null,
+                Group = group,
+                Port = _multicastPort,
+            },
         };
         return ActivatorUtilities.CreateInstance<DatagramSockets>(services, settings);
     }

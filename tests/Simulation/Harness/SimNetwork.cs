@@ -42,6 +42,9 @@ internal sealed class SimNetwork(Pump pump)
     /// <summary>The writes whose reply has reached a relay.</summary>
     public int RelayedWrites { get; set; }
 
+    /// <summary>The hosts that have reported a master to the registry.</summary>
+    public HashSet<string> Reporters { get; } = [];
+
     public void Add(SimHost host) => _hosts[host.Name] = host;
 
     public SimHost HostAt(string name) => _hosts[name];

@@ -64,8 +64,11 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
     public Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops) =>
         CallAsync(r => r.LeaveAsync(epoch, master, stops));
 
-    public Task<ReportReply> ReportAsync(long epoch, string? reporter) =>
-        CallAsync(r => r.ReportAsync(epoch, reporter));
+    public Task<ReportReply> ReportAsync(long epoch, string? reporter)
+    {
+        network.Reporters.Add(self.Name);
+        return CallAsync(r => r.ReportAsync(epoch, reporter));
+    }
 
     public Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time) =>
         CallAsync(r => r.StartMaintenanceAsync(node, time));

@@ -102,6 +102,25 @@ public sealed class LocalReadTests
     }
 
     [Fact]
+    public void A_changed_copy_is_dropped_by_a_datagram_before_the_next_poll()
+    {
+        // A poll drops the copy too, but it comes only every 250 ms. So it cannot explain all rounds.
+        for (int round = 0; round < 10; round++)
+        {
+            Get(_cacheNode, "present");
+            Assert.Equal(["present"], KeysOf(_cacheNode));
+
+            Put(_primary, "present");
+            _cluster.RunFor(TimeSpan.FromMilliseconds(30));
+
+            Assert.Empty(KeysOf(_cacheNode));
+        }
+
+        string[] KeysOf(SimNode host) =>
+            _cluster.Call(host, static node => node.Access.GetKeysAsync(node: null, after: null, default)).Value!.Keys;
+    }
+
+    [Fact]
     public void Queries_that_were_lost_by_multicast_do_not_count_against_unicast()
     {
         _cluster.Network.DropsMulticast = true;

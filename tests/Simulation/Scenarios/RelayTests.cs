@@ -133,6 +133,19 @@ public sealed class RelayTests
     }
 
     [Fact]
+    public void A_write_without_a_reply_reports_the_primary()
+    {
+        // Only the write is lost. A lost poll would report the primary too.
+        SimNode writer = ElectMasters();
+        _cluster.Network.Reporters.Clear();
+        _cluster.Network.LoseNextCall(writer.Name, Primary.Name);
+
+        Assert.Equal(WriteOutcome.Unknown, Put(writer, "key", 2));
+
+        Assert.Equal([writer.Name], _cluster.Network.Reporters);
+    }
+
+    [Fact]
     public void A_node_that_reaches_no_other_node_is_not_ready()
     {
         SimNode cut = ElectMasters();
