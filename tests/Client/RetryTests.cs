@@ -22,7 +22,7 @@ public sealed partial class RetryTests
         );
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task The_reason_of_a_server_is_reported_although_later_addresses_refuse_the_connection()
     {
         Script script = Enumerable

@@ -130,7 +130,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
         );
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_snapshot_of_several_messages_is_consistent()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output);

@@ -318,7 +318,7 @@ public sealed class CollectionTests
         Assert.Equal(names, ElementsOf(await client.AskAsync("ZUNION 1 k")));
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData("list", "LRANGE # 0 -1")]
     [InlineData("hash", "HKEYS #")]
     [InlineData("set", "SMEMBERS #")]

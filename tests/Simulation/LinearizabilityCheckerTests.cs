@@ -53,7 +53,7 @@ public sealed class LinearizabilityCheckerTests
         );
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void Small_random_histories_match_an_exhaustive_search()
     {
         var random = new Random(7);

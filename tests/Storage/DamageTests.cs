@@ -67,7 +67,7 @@ public sealed class DamageTests : IDisposable
         });
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_backup_of_a_damaged_store_fails_without_an_end()
     {
         await using RocksStore store = await DamagedAsync();

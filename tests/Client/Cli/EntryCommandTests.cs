@@ -237,7 +237,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
             (await CliRun.OfAsync([], canAsk: false, "get", "k", "--url", $"127.0.0.1:{_server.Port}")).Code
         );
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Retries_are_reported_once()
     {
         using var interrupt = new CancellationTokenSource();

@@ -145,7 +145,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         Assert.Contains("diststore: interrupted\n", run.Error, StringComparison.Ordinal);
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData("put", "k", "--file")]
     [InlineData("export")]
     public async Task An_interrupt_ends_the_wait_for_a_pipes_other_end(params string[] line)

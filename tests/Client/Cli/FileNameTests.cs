@@ -66,7 +66,7 @@ public sealed class FileNameTests : IAsyncLifetime
         );
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task An_open_file_is_appended_to_and_not_replaced()
     {
         CliRun run = await Shell.RunAsync(

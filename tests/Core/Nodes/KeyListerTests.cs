@@ -111,7 +111,7 @@ public sealed class KeyListerTests : IAsyncLifetime
         }
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(100_000)]

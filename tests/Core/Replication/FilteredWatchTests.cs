@@ -317,7 +317,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         Assert.InRange(_store.IndexReads, 1, rounds);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_match_ends_only_the_wait_of_its_watchers()
     {
         await StartAsync("first");

@@ -38,7 +38,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         Assert.Empty(await KeysAsync());
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task One_request_deletes_several_pages_and_the_limit_is_exact()
     {
         int many = (3 * PrimaryDeletes.MaxKeys) + 7;

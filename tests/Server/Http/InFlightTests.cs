@@ -173,7 +173,7 @@ public sealed class InFlightTests : IAsyncLifetime
         Assert.InRange(sent, 0, 32L << 20);
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData("GET /x")]
     [InlineData("GET /openapi/v1.json")]
     [InlineData("PATCH /v1/kv/short?ttl=60")]

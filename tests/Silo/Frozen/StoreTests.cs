@@ -82,7 +82,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
                 .OfType<T>();
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
     public async Task The_store_of_a_primary_is_read_whole_and_written_on(string release)
     {
@@ -97,7 +97,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await ReadAndWriteOnAsync(store, ("MGET pending deleted-by-pending", $"[{LongText} $-1]"));
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
     public async Task The_backup_is_restored_read_whole_and_written_on(string release)
     {
@@ -110,7 +110,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await ReadAndWriteOnAsync(store, ("MGET pending deleted-by-pending", "[$-1 1]"));
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
     public async Task The_store_of_a_learner_has_its_state_and_completes_its_sync(string release)
     {

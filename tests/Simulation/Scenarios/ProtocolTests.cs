@@ -182,7 +182,7 @@ public sealed class ProtocolTests
             );
         });
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(SeedRanges))]
     public void Collections_keep_their_elements_and_leave_no_pages(int from, int to)
     {

@@ -26,7 +26,7 @@ public sealed class QueueTests
         }
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
     public void Without_faults_a_push_wakes_a_worker_and_no_job_is_delivered_twice(int from, int to)
     {

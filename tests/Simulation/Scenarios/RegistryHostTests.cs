@@ -97,7 +97,7 @@ public sealed class RegistryHostTests
         Assert.Null(FindProblem(cluster, new Cut(Third, master, IsOneWay: false, Registry: Third)));
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void A_master_that_is_cut_off_from_the_primary_does_not_interrupt_the_full_sync_of_its_successor()
     {
         SimCluster cluster = Start(nodes: 3);

@@ -65,7 +65,7 @@ public sealed class WhoHasTests
         Assert.InRange(broadcasts, 1, Keys);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public void Masters_and_holders_of_local_only_entries_accept_every_query()
     {
         Assert.All(View.InSyncSet, master => AssertRespondsToEveryQuery(master.Name));

@@ -25,7 +25,7 @@ public sealed class BackupTests : IDisposable
         _other.Dispose();
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Restore_creates_a_new_store_from_one_snapshot_without_a_view()
     {
         using var file = new MemoryStream();

@@ -185,7 +185,7 @@ public sealed class PipelineTests
         Assert.Equal("[+OK]", (await client.SendAsync("WATCH a", "MULTI", "SET b 1", "EXEC"))[^1]);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Both_protocols_have_one_quota_and_writes_that_store_no_more_pass()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
