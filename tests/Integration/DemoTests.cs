@@ -89,6 +89,7 @@ public sealed partial class DemoTests
     [SkippableFact]
     public async Task The_tour_of_the_readme_prints_what_it_shows()
     {
+        Needs.Linux("the program timeout");
         Skip.If(Programs.Find("curl") is null, "curl is not installed");
         using var directory = new TempDirectory();
         int port = Demo.FreePorts();
@@ -99,10 +100,16 @@ public sealed partial class DemoTests
 
         Assert.Contains("\"primary\":\"node-2\"", printed, StringComparison.Ordinal);
 
-        // The tour prints the same if no node answers a who-has query, because the cache node then asks the primary.
-        using var http = new HttpClient();
-        await Eventually.TrueAsync(async () =>
-            AnswersMetric().IsMatch(await http.GetStringAsync($"http://127.0.0.1:{port + 2}/metrics"))
+        // The tour prints the same if no node answers a who-has query, or if the queries go by unicast.
+        using var cacheNode = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{port + 2}") };
+        await Eventually.TrueAsync("a who-has query is answered", async () =>
+        {
+            using HttpResponseMessage miss = await cacheNode.GetAsync($"/v1/kv/{Guid.NewGuid()}");
+            return AnswersMetric().IsMatch(await cacheNode.GetStringAsync("/metrics"));
+        });
+        string mode = MulticastProbe.Problem is null ? "multicast" : "unicast";
+        await Eventually.TrueAsync($"the queries go by {mode}", async () =>
+            (await cacheNode.GetStringAsync("/v1/cluster")).Contains($"\"whoHas\":\"{mode}\"", StringComparison.Ordinal)
         );
     }
 

@@ -21,7 +21,7 @@ internal static class MulticastProbe
     {
         bool maySkip = Environment.GetEnvironmentVariable("CI") != "true";
         Skip.If(maySkip && Problem is not null, Problem);
-        Assert.Null(Problem);
+        Assert.True(Problem is null, Problem);
     }
 
     private static string? FindProblem()

@@ -6,7 +6,6 @@ using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Nodes.Polling;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Nodes;

@@ -3,7 +3,6 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Replication;

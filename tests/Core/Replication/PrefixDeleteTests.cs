@@ -3,7 +3,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Core.Replication.Primary.Writes;
 using Diststore.Tests.Common;
 

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Hosting;

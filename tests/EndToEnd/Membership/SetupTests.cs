@@ -1,4 +1,3 @@
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Membership;

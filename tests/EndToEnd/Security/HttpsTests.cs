@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Security;

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Net;
 using System.Text;
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Workloads;

@@ -1,5 +1,4 @@
 using System.Net;
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
