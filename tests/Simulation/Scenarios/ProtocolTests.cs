@@ -182,7 +182,7 @@ public sealed class ProtocolTests
             );
         });
 
-    [Theory, Trait("Category", "long")]
+    [Theory]
     [MemberData(nameof(SeedRanges))]
     public void Collections_keep_their_elements_and_leave_no_pages(int from, int to)
     {
