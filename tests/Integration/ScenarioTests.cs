@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes;
+using Diststore.Core.Nodes.Discovery;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 
@@ -63,7 +64,8 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
         Node third = Assert.Single(await _nodes.CacheNodesAsync(view));
 
         // Many keys, because a node that cached only sometimes could pass with one.
-        for (int i = 0; i < 20; i++)
+        const int Keys = 20;
+        for (int i = 0; i < Keys; i++)
         {
             // A post through the gateway could pass the third node, which would then cache what it has written.
             string key = $"key-{i}";
@@ -73,7 +75,17 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
 
             Assert.NotEmpty(_nodes.TapOf(third.Name).QueriesFor(key));
             Assert.Contains(key, (await GetAsync($"/list?node={third.Name}")).Split('\n'));
+            await WaitForValueAsync(third.Name, key, $"value-{i}");
         }
+
+        // On a busy machine, a master's data can be too old for a moment, so not each query has an answer.
+        IEnumerable<DatagramType> answers =
+            from i in Enumerable.Range(0, Keys)
+            from query in _nodes.TapOf(third.Name).QueriesFor($"key-{i}")
+            from master in view.InSyncSet
+            from answer in _nodes.TapOf(master.Name).AnswersTo(query)
+            select answer.Datagram.Type;
+        Assert.Contains(DatagramType.Have, answers);
     }
 
     [Fact]
