@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using Diststore.Core.Model.Commands;
@@ -206,13 +207,10 @@ public sealed class WaitingTests : IAsyncLifetime
         using var socket = new TcpClient();
         await socket.ConnectAsync(IPAddress.Loopback, _server.Port);
         using var old = new Wire(socket);
+        long id = long.Parse((await old.AskAsync("CLIENT ID"))[1..], CultureInfo.InvariantCulture);
+        Session waiting = _server.RedisServices.Sessions[id];
         await old.WriteAsync(Wire.Encode("SET old 1"));
-        await Eventually.TrueAsync(() =>
-            _server.RedisServices.Sessions.Values.Any(static session => session.LastCommand?.Name == "set")
-        );
-        Session waiting = _server.RedisServices.Sessions.Values.Single(static session =>
-            session.LastCommand?.Name == "set"
-        );
+        await Eventually.TrueAsync(() => waiting.LastCommand?.Name == "set");
         await old.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode("SET old 2"), laterCommands)));
 
         socket.Client.Shutdown(SocketShutdown.Send);
