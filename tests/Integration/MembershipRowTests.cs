@@ -15,6 +15,7 @@ public sealed class MembershipRowTests(ITestOutputHelper output)
     public async Task The_row_of_a_silo_that_was_killed_while_it_joined_is_removed()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 1, configure: KeepNoDeadRows);
+        nodes.DetectFailures();
         InProcessSiloHandle silo = nodes.Silos[0];
         IMembershipTable table = silo.SiloHost.Services.GetRequiredService<IMembershipTable>();
         int closedPort = Ports.Free(1, [IPAddress.Loopback])[0];

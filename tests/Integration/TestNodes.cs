@@ -22,6 +22,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.TestingHost;
 using Xunit.Abstractions;
@@ -32,14 +33,21 @@ namespace Diststore.Integration.Tests;
 /// An Orleans <see cref="TestCluster"/> whose silos are nodes. Grains, membership, connections and the multicast
 /// responders with their sockets are the real ones. The stores are in memory.
 /// </summary>
+/// <remarks>
+/// The nodes share one process with other tests, so they can all be silent for seconds. They therefore wait longer for
+/// each other than real nodes, and declare no node dead until a test calls <see cref="DetectFailures"/>.
+/// </remarks>
 internal sealed class TestNodes : IAsyncDisposable
 {
+    private static readonly TimeSpan PatientReplyTimeout = TimeSpan.FromSeconds(4);
+
     private readonly int _multicastPort = Ports.Free(1, [IPAddress.Loopback])[0];
     private readonly StandaloneCluster _clustering = new(new SiloSettings(), NullLoggerFactory.Instance);
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
     private readonly int _maxValueBytes;
     private readonly TestCluster _cluster;
+    private int _missedProbesLimit; // that of a real node
 
     private TestNodes(
         ITestOutputHelper output,
@@ -50,7 +58,7 @@ internal sealed class TestNodes : IAsyncDisposable
     )
     {
         Output = output;
-        _settings = settings;
+        _settings = count == 1 ? settings : settings with { ReplyTimeout = PatientReplyTimeout };
         _configure = configure;
         _maxValueBytes = maxValueBytes;
 
@@ -112,10 +120,21 @@ internal sealed class TestNodes : IAsyncDisposable
 
     public Node Named(string name) => Nodes.Single(node => node.Name == name);
 
+    /// <summary>From now on, the present silos declare a silent one dead as soon as real nodes would.</summary>
+    public void DetectFailures()
+    {
+        foreach (InProcessSiloHandle silo in Silos)
+        {
+            var membership = ServiceOf<IOptionsMonitor<ClusterMembershipOptions>>(silo.Name);
+            membership.CurrentValue.NumMissedProbesLimit = _missedProbesLimit;
+        }
+    }
+
     public async Task KillAsync(string name)
     {
         ServiceOf<DatagramSockets>(name).Dispose();
         await _cluster.KillSiloAsync(_cluster.Silos.Single(silo => silo.Name == name));
+        DetectFailures();
     }
 
     /// <summary>Starts another node.</summary>
@@ -189,6 +208,11 @@ internal sealed class TestNodes : IAsyncDisposable
         };
         NodeSettings settings = _settings with { Name = name, UsesMulticast = MulticastProbe.Problem is null };
         silo.AddDiststoreGrains(settings, nodeServices, _maxValueBytes);
+        silo.Configure<ClusterMembershipOptions>(membership =>
+        {
+            _missedProbesLimit = membership.NumMissedProbesLimit;
+            membership.NumMissedProbesLimit = 1000;
+        });
         silo.Services.AddSingleton(CreateSockets);
         silo.Services.AddSingleton<IDatagrams>(static services => new DatagramTap(
             services.GetRequiredService<DatagramSockets>()
