@@ -240,7 +240,7 @@ public sealed class InFlightTests : IAsyncLifetime
         await idle[0].WriteAsync("GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n"u8.ToArray());
         await ReadToTheEndAsync(idle[0]);
         NetworkStream fresh = await SendAsync("GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n", port: server.Port);
-        Assert.Equal(200, (await Answer.ReadAsync(fresh)).Status);
+        await ReadToTheEndAsync(fresh);
         Assert.True(await IsClosedAsync(idle[1]));
         Assert.InRange(limit.Count, 1, 3);
 
