@@ -8,4 +8,7 @@ public sealed class RetryInfo
 
     /// <summary>The reason why the attempt failed, as text for people to read.</summary>
     public required string Reason { get; init; }
+
+    /// <summary>Indicates whether the attempt only took too long. The server may be healthy.</summary>
+    public bool IsTimeout { get; init; }
 }

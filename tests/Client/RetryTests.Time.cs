@@ -157,6 +157,33 @@ public sealed partial class RetryTests
     }
 
     [Fact]
+    public async Task A_write_whose_connection_takes_too_long_is_retried_as_a_timeout()
+    {
+        var retry = new TaskCompletionSource<RetryInfo>(TaskCreationOptions.RunContinuationsAsynchronously);
+        using DiststoreClient client = new Script().Client(options =>
+        {
+            options.CreateHandler = static () =>
+                new SocketsHttpHandler
+                {
+                    ConnectTimeout = TimeSpan.FromMilliseconds(1),
+                    ConnectCallback = static (_, timeout) =>
+                        new(new TaskCompletionSource<Stream>().Task.WaitAsync(timeout)),
+                };
+            options.TimeProvider = _time;
+            options.OnRetry = info => retry.TrySetResult(info);
+        });
+        using var stop = new CancellationTokenSource();
+
+        Task<WriteResult> put = client.PutAsync("k", "v", cancellationToken: stop.Token);
+
+        RetryInfo first = await retry.Task.WaitAsync(Eventually.Timeout);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => put);
+        Assert.Equal("The connection could not be opened in time.", first.Reason);
+        Assert.True(first.IsTimeout);
+    }
+
+    [Fact]
     public async Task An_unknown_outcome_stays_unknown_after_later_failures()
     {
         Script script = new Script()

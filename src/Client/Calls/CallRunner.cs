@@ -284,7 +284,8 @@ internal sealed partial class CallRunner(
         long elapsedMs = (long)elapsed.TotalMilliseconds;
         long delayMs = (long)delay.TotalMilliseconds;
         LogRetry(call.Operation, delayMs, attempts, Endpoints[addressIndex], elapsedMs, failure.Text);
-        options.OnRetry?.Invoke(new RetryInfo { Elapsed = elapsed, Reason = failure.Text });
+        bool isTimeout = failure.IsTimeout || Failure.IsConnectTimeout(failure.Cause);
+        options.OnRetry?.Invoke(new RetryInfo { Elapsed = elapsed, Reason = failure.Text, IsTimeout = isTimeout });
     }
 
     // WaitAsync gets the cancellation token, so that a canceled call ends on the canceling thread. If Task.Delay got

@@ -127,6 +127,11 @@ internal sealed record Failure(FailureKind Kind, string Text)
             return Create(FailureKind.ResponseTooLarge, error.Message, error);
         }
 
+        if (!isTimeout && IsConnectTimeout(error))
+        {
+            return Create(FailureKind.NotSent, "The connection could not be opened in time.", error);
+        }
+
         if (!mayHaveArrived)
         {
             string text = isTimeout ? "The request could not be sent in time." : TextOf(error);
@@ -136,12 +141,6 @@ internal sealed record Failure(FailureKind Kind, string Text)
         if (isTimeout)
         {
             return Create(FailureKind.Unknown, TimeoutText, new TimeoutException(TimeoutText, error));
-        }
-
-        // SocketsHttpHandler throws this pair of exceptions when its ConnectTimeout expires.
-        if (error is OperationCanceledException { InnerException: TimeoutException connectTimeout })
-        {
-            return Create(FailureKind.NotSent, connectTimeout.Message, error);
         }
 
         if (error is HttpRequestException http && IsConnectError(http.HttpRequestError))
@@ -159,6 +158,10 @@ internal sealed record Failure(FailureKind Kind, string Text)
         Failure Create(FailureKind kind, string text, Exception cause) =>
             new(kind, text) { Cause = cause, IsTimeout = isTimeout };
     }
+
+    /// <summary>Recognizes the exceptions of <see cref="SocketsHttpHandler.ConnectTimeout"/>.</summary>
+    public static bool IsConnectTimeout(Exception? error) =>
+        error is OperationCanceledException { InnerException: TimeoutException };
 
     private static bool IsConnectError(HttpRequestError error) =>
         error

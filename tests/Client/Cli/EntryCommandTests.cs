@@ -267,6 +267,22 @@ public sealed class EntryCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public void A_slow_call_is_reported_without_an_error_until_it_has_one()
+    {
+        using var error = new StringWriter();
+        using var terminal = new Terminal(Stream.Null, Stream.Null, TextWriter.Null, error);
+        var notice = new RetryNotice(terminal, ["a"]);
+        TimeSpan elapsed = TimeSpan.FromSeconds(2);
+        var timeout = new Client.RetryInfo { Elapsed = elapsed, Reason = "timed out", IsTimeout = true };
+
+        notice.OnRetry(timeout);
+        notice.OnRetry(timeout);
+        notice.OnRetry(new Client.RetryInfo { Elapsed = elapsed, Reason = "refused" });
+
+        Assert.Equal("diststore: still waiting for a\ndiststore: still trying a: refused\n", error.ToString());
+    }
+
+    [Fact]
     public async Task A_terminal_shows_that_input_is_expected()
     {
         CliRun typed = await CliRun.OfAsync("typed\n"u8.ToArray(), canAsk: true, "put", "k", "--url", Url);
