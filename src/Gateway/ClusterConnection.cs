@@ -48,7 +48,7 @@ internal sealed partial class ClusterConnection(
         if (loop.Exception is { } exception)
         {
             Environment.ExitCode = 1;
-            LogFailed(exception.GetBaseException());
+            LogFailed(ExceptionText.TraceOf(exception.GetBaseException()));
             lifetime.StopApplication();
         }
     }
@@ -56,6 +56,6 @@ internal sealed partial class ClusterConnection(
     [LoggerMessage(2010, LogLevel.Information, "Connecting to the cluster. Requests get 503 until then.")]
     private partial void LogConnecting();
 
-    [LoggerMessage(2014, LogLevel.Error, "The gateway stops because of an internal error.")]
-    private partial void LogFailed(Exception exception);
+    [LoggerMessage(2014, LogLevel.Error, "The gateway stops because of an internal error: {Trace}")]
+    private partial void LogFailed(string trace);
 }

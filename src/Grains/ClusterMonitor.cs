@@ -1,4 +1,5 @@
 using Diststore.Contracts;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
@@ -155,7 +156,7 @@ internal sealed partial class ClusterMonitor(
         }
         catch (Exception exception)
         {
-            LogNoAnswer(node, exception.Message);
+            LogNoAnswer(node, ExceptionText.ReasonOf(exception));
             return null;
         }
     }

@@ -137,10 +137,11 @@ internal sealed partial class MasterRegistryGrain(
         }
         catch (Exception exception)
         {
-            // The voters, which store the view, are unavailable. The next tick starts over.
-            if (_tickLogFilter.OnFailure(exception.Message))
+            // Usually the voters, which store the view, are unavailable. The next tick starts over.
+            string reason = ExceptionText.ReasonOf(exception);
+            if (_tickLogFilter.OnFailure(reason))
             {
-                LogTickFailed(exception.Message);
+                LogTickFailed(reason);
             }
         }
     }

@@ -1,5 +1,6 @@
 using System.Net;
 using Diststore.Contracts;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
@@ -90,7 +91,7 @@ internal sealed partial class MembersGrain(
         }
         catch (Exception exception)
         {
-            LogReadFailed(exception.Message);
+            LogReadFailed(ExceptionText.ReasonOf(exception));
         }
 
         await Task.Delay(MinReadPeriod, time);

@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -18,12 +19,15 @@ namespace Diststore.Redis;
 /// at a time may evaluate scripts.
 /// </summary>
 /// <param name="pageBytes">The size at which a page of a collection is split.</param>
-public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
+/// <param name="log">Receives the unexpected exceptions of commands.</param>
+public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = null) : ICommandEngine
 {
     [ThreadStatic]
     private static RespWriter? _threadReply; // reused, so that a command allocates only its reply
 
     private readonly ScanCursors _cursors = new();
+    private readonly Lock _lock = new();
+    private readonly RetryLog _failureLogFilter = new(); // guarded by _lock
 
     // The first script creates the interpreter.
     private ScriptCommands Scripts =>
@@ -81,6 +85,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
         catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
         {
             // Otherwise one command could stop the primary, and then the next primary, at which it is retried.
+            LogOnce(exception);
             return ErrorOf(Errors.Internal(exception));
         }
         finally
@@ -293,6 +298,22 @@ public sealed partial class CommandEngine(int pageBytes = 4096) : ICommandEngine
 
         return null;
     }
+
+    // A client can repeat the command as fast as it likes.
+    private void LogOnce(Exception exception)
+    {
+        string trace = ExceptionText.TraceOf(exception);
+        lock (_lock)
+        {
+            if (log is not null && _failureLogFilter.OnFailure(trace))
+            {
+                LogFailed(log, trace);
+            }
+        }
+    }
+
+    [LoggerMessage(68, LogLevel.Error, "A command has failed because of an internal error: {Trace}")]
+    private static partial void LogFailed(ILogger logger, string trace);
 
     [LoggerMessage(69, LogLevel.Warning, "Dropped an element whose blocking pop was not acknowledged: {Reason}")]
     private static partial void LogDropped(ILogger logger, string reason);

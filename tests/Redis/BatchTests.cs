@@ -12,14 +12,15 @@ using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using Diststore.Server.Http.Responses;
 using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
 using Diststore.Tests.Common.Redis;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Redis.Tests;
 
 /// <summary>Evaluates batches of pipelines as the primary does, on a store that the test can damage.</summary>
-public sealed class BatchTests
+public sealed class BatchTests : IDisposable
 {
+    private readonly TestLog _log = new();
     private readonly TestTime _time = new();
     private readonly Dictionary<string, Entry> _entries = [];
     private readonly CommandEngine _evaluator = new(pageBytes: 64);
@@ -33,6 +34,8 @@ public sealed class BatchTests
         _entries
             .Values.Where(static entry => !entry.IsTombstone && SystemKeys.IsPage(entry.Key))
             .Select(entry => entry.Key);
+
+    public void Dispose() => _log.Dispose();
 
     [Fact]
     public void Many_pushers_of_one_batch_log_each_page_once()
@@ -231,6 +234,23 @@ public sealed class BatchTests
         Assert.False(_entries[key].HasExpired(_time.GetUtcNow()));
         Assert.False(_entries[key].IsTombstone);
         Assert.True(_entries[next].IsTombstone);
+        Assert.Matches(@"Exception.*\n +at ", _log.TakeErrors());
+    }
+
+    [Fact]
+    public void An_internal_error_of_a_command_is_logged_once_with_its_stack_and_without_its_key()
+    {
+        var engine = new CommandEngine(log: _log);
+        var damaged = new Entry("secret", [0x80], new ValueFormat((byte)ValueKind.Hash, null), new LogPosition(1, 1));
+        var keys = new KeySpace(new() { ["secret"] = KeyState.Of(damaged) }, default, _time, new Random(1));
+
+        engine.Execute(TestCommands.Parse("HGETALL secret"), keys);
+        CommandResult result = engine.Execute(TestCommands.Parse("HGETALL secret"), keys);
+
+        Assert.StartsWith("ERR internal error", Errors.TextOf(result), StringComparison.Ordinal);
+        string logged = Assert.Single(_log.AllOf(68));
+        Assert.Matches(@"Exception.*\n +at ", logged);
+        Assert.DoesNotContain("secret", logged, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -453,7 +473,7 @@ public sealed class BatchTests
             Settings = new NodeSettings { Name = "test" },
             Services = new NodeServices { Commands = _evaluator },
             Time = _time,
-            Log = NullLogger.Instance,
+            Log = _log,
             Store = null!,
             Disk = null!,
             Transport = null!,

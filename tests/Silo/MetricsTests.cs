@@ -108,7 +108,7 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         var settings = new SiloSettings { Node = { Name = Node }, Http = { Port = 0 } };
         IConfiguration configuration = new ConfigurationBuilder().Build();
         using var console = new ConsoleLog(configuration);
-        var hosts = new NodeHostFactory(settings, configuration, console);
+        var hosts = new NodeHostFactory(settings, configuration, console, NullLoggerFactory.Instance);
         await using WebApplication outage = hosts.BuildOutageHost(static () => "It waits.");
         await outage.StartAsync();
         Assert.Empty(found);

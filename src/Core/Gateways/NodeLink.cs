@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Gateways;
@@ -160,7 +161,7 @@ internal sealed class NodeLink<TNode>(string endpoint, TimeProvider time)
         catch (Exception exception) when (exception is not OperatorRefusedException)
         {
             CallOutcome outcome = exception is NodeNotFoundException ? CallOutcome.NoSuchNode : CallOutcome.NoReply;
-            return new CallResult<T>(outcome, Error: exception.Message);
+            return new CallResult<T>(outcome, Error: ExceptionText.ReasonOf(exception));
         }
         finally
         {

@@ -397,7 +397,7 @@ internal sealed partial class NodePool<TNode>(
         if (!link.Closed.IsCancellationRequested)
         {
             string join = _hasFoundCluster ? "" : $"; Cluster:Join is {transport.JoinDescription}";
-            LogConnectFailure($"{link}: {exception.GetBaseException().Message.TrimEnd('.')}{join}");
+            LogConnectFailure($"{link}: {ExceptionText.ReasonOf(exception.GetBaseException()).TrimEnd('.')}{join}");
         }
     }
 

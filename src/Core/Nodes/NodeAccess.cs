@@ -191,7 +191,7 @@ internal sealed class NodeAccess(
         }
         catch (Exception e) when (e is not OperationCanceledException || !cancellationToken.IsCancellationRequested)
         {
-            context.Log.CallFailed(node, e.Message);
+            context.Log.CallFailed(node, ExceptionText.ReasonOf(e));
             return whenNoAnswer;
         }
     }

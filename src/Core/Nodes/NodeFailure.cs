@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -83,7 +84,7 @@ internal sealed class NodeFailure
         }
 
         _hasFailed = true;
-        _context.Log.Failed(reason);
+        _context.Log.Failed(ExceptionText.TraceOf(reason));
         _roleManager.Stop();
         _context.Stop();
         Failed?.Invoke(reason);

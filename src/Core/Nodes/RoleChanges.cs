@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -75,7 +76,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         }
         catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
         {
-            context.Log.RegistryCallFailed(e.Message);
+            context.Log.RegistryCallFailed(ExceptionText.ReasonOf(e));
             return new RoleResult(Doubt: "the registry does not answer; the outcome is unknown");
         }
     }

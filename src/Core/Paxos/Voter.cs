@@ -566,7 +566,7 @@ public sealed partial class Voter : IVoter
             SaveError = exception.Message;
             if (_saveFailures.OnFailure(exception.Message))
             {
-                LogNotSaved(exception.Message);
+                LogNotSaved(ExceptionText.ReasonOf(exception));
             }
 
             throw;

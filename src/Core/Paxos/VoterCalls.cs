@@ -30,7 +30,7 @@ internal sealed partial class VoterCalls(VoterContext context, Voter ownVoter)
         catch (Exception exception)
         {
             // A failed call counts as no answer. The other voters may still be a majority.
-            OnFailure(address, exception.Message);
+            OnFailure(address, ExceptionText.ReasonOf(exception));
             return null;
         }
     }

@@ -111,7 +111,7 @@ internal sealed class CheckedViewStorage(
             }
             catch (Exception exception)
             {
-                log.StorageFailed(exception.Message);
+                log.StorageFailed(exception);
                 return new StorageReport(view, IsWritable: false);
             }
         }

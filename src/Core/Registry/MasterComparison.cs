@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 
@@ -177,7 +178,7 @@ internal sealed class MasterComparison(
         }
         catch (Exception e)
         {
-            log.CallFailed(master.Id.Name, e.Message);
+            log.CallFailed(master.Id.Name, ExceptionText.ReasonOf(e));
             if (e is TimeoutException)
             {
                 return; // this counts as silence

@@ -543,7 +543,7 @@ public sealed class MasterRegistry : IRegistry
         catch (Exception e)
         {
             // The outcome is unknown, so the view is read again. The caller decides again.
-            _log.StorageFailed(e.Message);
+            _log.StorageFailed(e);
         }
 
         if (!isReplaced)
@@ -571,7 +571,7 @@ public sealed class MasterRegistry : IRegistry
         }
         catch (Exception e)
         {
-            _log.CallFailed(member, e.Message);
+            _log.CallFailed(member, ExceptionText.ReasonOf(e));
         }
     }
 
@@ -647,7 +647,7 @@ public sealed class MasterRegistry : IRegistry
         }
         catch (Exception e)
         {
-            _log.CallFailed(name, e.Message);
+            _log.CallFailed(name, ExceptionText.ReasonOf(e));
             return null;
         }
     }

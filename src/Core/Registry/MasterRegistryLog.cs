@@ -68,12 +68,13 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
     }
 
     /// <summary>Logs that the storage refused a view or did not answer.</summary>
-    public void StorageFailed(string reason)
+    public void StorageFailed(Exception exception)
     {
+        string reason = ExceptionText.ReasonOf(exception);
         if (_storage.OnFailure(reason))
         {
             LogStorageFailed(reason);
-            events.ViewStorageFailed(reason);
+            events.ViewStorageFailed(ExceptionText.SummaryOf(exception));
         }
     }
 

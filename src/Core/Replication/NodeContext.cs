@@ -196,7 +196,7 @@ internal sealed class NodeContext
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
-            Log.CallFailed(node, e.Message);
+            Log.CallFailed(node, ExceptionText.ReasonOf(e));
             return null;
         }
     }
@@ -226,7 +226,7 @@ internal sealed class NodeContext
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
-            Log.RegistryCallFailed(e.Message);
+            Log.RegistryCallFailed(ExceptionText.ReasonOf(e));
             return null;
         }
     }

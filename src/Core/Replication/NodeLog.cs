@@ -15,8 +15,8 @@ internal static partial class NodeLog
     [LoggerMessage(2, LogLevel.Debug, "The registry did not answer: {Reason}")]
     public static partial void RegistryCallFailed(this ILogger log, string reason);
 
-    [LoggerMessage(3, LogLevel.Error, "The node has failed and stops")]
-    public static partial void Failed(this ILogger log, Exception reason);
+    [LoggerMessage(3, LogLevel.Error, "The node has failed and stops: {Trace}")]
+    public static partial void Failed(this ILogger log, string trace);
 
     [LoggerMessage(4, LogLevel.Information, "{Role} in {View}")]
     public static partial void Acting(this ILogger log, NodeRole role, MasterView view);

@@ -170,7 +170,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         }
         catch (Exception exception)
         {
-            LogCallFailed(node, exception.Message);
+            LogCallFailed(node, ExceptionText.ReasonOf(exception));
             return false;
         }
     }

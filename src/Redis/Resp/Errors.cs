@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 
@@ -33,7 +34,7 @@ internal static class Errors
 
     /// <summary>Returns the error for an unexpected exception.</summary>
     public static string Internal(Exception exception) =>
-        $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
+        $"ERR internal error: {ExceptionText.SummaryOf(exception)}";
 
     /// <summary>Returns the text of a result's error; null for any other result.</summary>
     public static string? TextOf(CommandResult result) =>

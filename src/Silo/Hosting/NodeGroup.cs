@@ -31,7 +31,7 @@ internal sealed class NodeGroup : IAsyncDisposable
                     store,
                     events,
                     clustering,
-                    new NodeHostFactory(settings, options.Configuration, console),
+                    new NodeHostFactory(settings, options.Configuration, console, loggers),
                     loggers.CreateLogger<NodeSupervisor>(),
                     TimeProvider.System
                 );

@@ -23,7 +23,7 @@ using Orleans.Configuration;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>Builds the host of one node: its silo, its sockets and its HTTP API.</summary>
-internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration configuration, ConsoleLog console)
+internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration configuration, ConsoleLog console, ILoggerFactory loggers)
 {
     // The time limit of an orderly stop, in which the node finishes its HTTP requests, hands over its roles, and leaves
     // the membership.
@@ -126,7 +126,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
             GuardPorts(silo.Services, identity);
         }
 
-        NodeServices nodeServices = settings.ToNodeServices() with
+        NodeServices nodeServices = settings.ToNodeServices(loggers) with
         {
             Configuration = clustering.Configuration,
             Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],

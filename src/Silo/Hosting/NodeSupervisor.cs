@@ -144,13 +144,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             }
 
             pause = NextPause(pause, _time.GetElapsedTime(startedAt), failure);
+            string summary = ExceptionText.SummaryOf(failure);
             _notRunningReason =
                 $"{_settings.Node.Name} is down and tries to start again at least every "
-                + $"{MaxRestartPause.TotalSeconds} s: {failure.Message}";
-            if (_failureLogFilter.OnFailure(failure.Message))
+                + $"{MaxRestartPause.TotalSeconds} s: {summary}";
+            if (_failureLogFilter.OnFailure(summary))
             {
-                LogFailed(_settings.Node.Name, failure.Message);
-                _events.Recorder.Failed(failure.Message);
+                LogFailed(_settings.Node.Name, ExceptionText.ReasonOf(failure));
+                _events.Recorder.Failed(summary);
                 LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, MaxRestartPause.TotalSeconds);
             }
 

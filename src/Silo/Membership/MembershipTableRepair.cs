@@ -48,7 +48,7 @@ internal sealed partial class MembershipTableRepair(
             catch (Exception exception) when (!stoppingToken.IsCancellationRequested)
             {
                 // The next check tries again.
-                string reason = exception.GetBaseException().Message.Split('\n')[0];
+                string reason = ExceptionText.ReasonOf(exception.GetBaseException());
                 if (_failureLogFilter.OnFailure(reason))
                 {
                     LogUnreadable(reason);

@@ -164,10 +164,10 @@ internal sealed record SiloSettings : CommonSettings
         return [.. names.Select(settings.ForNode)];
     }
 
-    public NodeServices ToNodeServices() =>
+    public NodeServices ToNodeServices(ILoggerFactory loggers) =>
         new()
         {
-            Commands = new CommandEngine(),
+            Commands = new CommandEngine(log: loggers.CreateLogger<CommandEngine>()),
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast, StuckTime),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -112,7 +113,7 @@ internal sealed class BackupSessions(NodeContext context)
         }
         catch (Exception e)
         {
-            context.Log.BackupFailed(e.Message);
+            context.Log.BackupFailed(ExceptionText.ReasonOf(e));
             await session.Pipe.Writer.CompleteAsync(e);
         }
     }

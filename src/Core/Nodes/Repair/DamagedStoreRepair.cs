@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -158,7 +159,7 @@ internal sealed class DamagedStoreRepair(
         }
         catch (Exception e) when (!context.Stopping.IsCancellationRequested)
         {
-            string reason = e is OperationCanceledException ? "an intact master is back" : e.Message;
+            string reason = e is OperationCanceledException ? "an intact master is back" : ExceptionText.ReasonOf(e);
             context.Log.RepairEnded(damaged.Name, reason);
             if (e is not (OperationCanceledException or TimeoutException))
             {

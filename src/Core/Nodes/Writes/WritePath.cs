@@ -161,7 +161,7 @@ internal sealed class WritePath(
         catch (Exception e)
         {
             // The write may be done. The call also ends here if this node stops or the primary is replaced.
-            context.Log.CallFailed(view.Primary.Name, e.Message);
+            context.Log.CallFailed(view.Primary.Name, ExceptionText.ReasonOf(e));
             return null;
         }
     }

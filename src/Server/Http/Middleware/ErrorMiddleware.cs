@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Server.Http.Responses;
@@ -62,7 +63,7 @@ internal sealed partial class ErrorMiddleware(
                     "this node's store has failed, so the outcome of the request is unknown; ask another node"
                 );
             default:
-                LogFailed(exception, request.Method);
+                LogFailed(request.Method, ExceptionText.TraceOf(exception));
                 return new ApiProblem(
                     StatusCodes.Status500InternalServerError,
                     ProblemType.Failed,
@@ -71,6 +72,6 @@ internal sealed partial class ErrorMiddleware(
         }
     }
 
-    [LoggerMessage(1000, LogLevel.Error, "A {Method} request failed.")]
-    private partial void LogFailed(Exception exception, string method);
+    [LoggerMessage(1000, LogLevel.Error, "A {Method} request failed: {Trace}")]
+    private partial void LogFailed(string method, string trace);
 }

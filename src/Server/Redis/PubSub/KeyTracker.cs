@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -519,7 +520,7 @@ internal sealed partial class KeyTracker(
         }
         catch (Exception exception)
         {
-            LogPollFailed(cluster.Logger, exception.Message);
+            LogPollFailed(cluster.Logger, ExceptionText.ReasonOf(exception));
             return null;
         }
     }

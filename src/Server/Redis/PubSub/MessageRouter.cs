@@ -1,4 +1,5 @@
 using System.Text;
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
@@ -261,7 +262,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         }
         catch (Exception exception)
         {
-            reason = exception.ToString();
+            reason = ExceptionText.ReasonOf(exception);
         }
 
         if (reason is not null)

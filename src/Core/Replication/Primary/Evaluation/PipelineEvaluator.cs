@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
@@ -230,7 +231,7 @@ internal sealed class PipelineEvaluator(
         {
             keys.RollBack();
             keys.Defer(task, FailedTaskDelay);
-            context.Log.TaskFailed(exception.Message);
+            context.Log.TaskFailed(ExceptionText.TraceOf(exception));
             return new CommandResult(CommandStatus.Error, Reply: []);
         }
     }

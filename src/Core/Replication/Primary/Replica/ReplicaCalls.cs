@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 
@@ -44,7 +45,7 @@ internal sealed class ReplicaCalls(
         }
         catch (Exception e)
         {
-            context.Log.CallFailed(peer, e.Message);
+            context.Log.CallFailed(peer, ExceptionText.ReasonOf(e));
             if (!viewEnded.IsCancellationRequested)
             {
                 OnNoReply(e, followsComparison);
