@@ -135,7 +135,7 @@ internal static class HttpTargets
 
         CheckRange(context);
         _ = new TokenAuthenticator(requiresTokens: true).Find(headers.Authorization);
-        _ = Hosts.FindProblem(context.Request, default);
+        _ = Hosts.FindProblem(context.Request, default, requiresTokens: false);
         _ = RequestBody.ProblemWithHeaders(context.Request);
         _ = ChangeFormat.Of(context.Request);
         return isCondition && isConsistency && isIdempotencyKey;

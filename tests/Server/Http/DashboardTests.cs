@@ -19,7 +19,9 @@ public sealed class DashboardTests : IAsyncLifetime
         foreach (string target in (string[])["/", "/ui"])
         {
             Answer answer = await _server.SendAsync("GET", target, "Accept: text/html,*/*;q=0.8\r\n");
-            Assert.Equal((302, "/ui/"), (answer.Status, answer.Header("Location")));
+            Assert.Equal(302, answer.Status);
+            var belowPath = new Uri(new Uri($"http://proxy/store{target}"), answer.Header("Location"));
+            Assert.Equal("/store/ui/", belowPath.AbsolutePath);
         }
 
         Assert.Equal(404, (await _server.SendAsync("GET", "/", "Accept: */*\r\n")).Status);
@@ -82,6 +84,66 @@ public sealed class DashboardTests : IAsyncLifetime
         {
             Assert.Equal(404, (await _server.SendAsync("GET", $"/ui/{file}")).Status);
         }
+    }
+
+    [Fact]
+    public async Task The_scripts_load_behind_a_proxy_that_replaces_the_host() =>
+        Assert.Equal(200, (await _server.SendAsync("GET", "/ui/app.js", "Origin: http://proxy\r\n")).Status);
+
+    [Theory]
+    [InlineData("Origin: http://proxy\r\nDiststore-Path-Length: 8", 201)]
+    [InlineData("Origin: https://proxy\r\nDiststore-Path-Length: 8\r\nSec-Fetch-Site: same-origin", 201)]
+    [InlineData("Origin: https://proxy\r\nDiststore-Path-Length: 8\r\nSec-Fetch-Site: same-site", 403)]
+    [InlineData("Origin: null\r\nDiststore-Path-Length: 8", 403)]
+    [InlineData("Origin: http://proxy", 403)]
+    public async Task Only_the_page_itself_writes_behind_a_proxy_that_replaces_the_host(string headers, int status)
+    {
+        await using TestServer server = await TestServer.StartAsync(static options =>
+        {
+            options.AllowedHosts = ["x"];
+            options.UseAdminTokens("secret");
+        });
+        Answer answer = await server.SendAsync(
+            "PUT",
+            "/v1/kv/k",
+            $"{headers}\r\nAuthorization: Bearer secret\r\n",
+            "v"
+        );
+        Assert.Equal(status, answer.Status);
+    }
+
+    [Fact]
+    public async Task Another_origin_gets_no_permission_to_send_the_header_of_the_page()
+    {
+        const string Preflight =
+            "Origin: http://evil.example\r\nAccess-Control-Request-Method: PUT\r\n"
+            + "Access-Control-Request-Headers: diststore-path-length\r\n";
+        Assert.Equal(403, (await _server.SendAsync("OPTIONS", "/v1/kv/k", Preflight)).Status);
+    }
+
+    // The name of a hostile page can resolve to the proxy's address.
+    [Theory]
+    [InlineData("proxy:8000", 201)]
+    [InlineData("evil.example:8000", 421)]
+    public async Task Without_tokens_a_page_behind_a_proxy_writes_only_from_an_allowed_host(string host, int status)
+    {
+        await using TestServer server = await TestServer.StartAsync(static options =>
+            options.AllowedHosts = ["x", "proxy"]
+        );
+        string headers = $"Origin: http://{host}\r\nDiststore-Path-Length: 8\r\n";
+        Assert.Equal(status, (await server.SendAsync("PUT", "/v1/kv/k", headers, "v")).Status);
+    }
+
+    [Theory]
+    [InlineData("a//b", "a/b", 400)]
+    [InlineData("a/../b", "b", 400)]
+    [InlineData("a//b", "a%2F%2Fb", 201)]
+    [InlineData("a/b:c+", "a/b:c+", 201)]
+    [InlineData("ä %41 😀", "%C3%A4%20%2541%20%F0%9F%98%80", 201)]
+    public async Task A_proxy_may_decode_a_key_of_the_page_but_not_change_it(string key, string arrived, int status)
+    {
+        string headers = $"Diststore-Path-Length: {$"/v1/kv/{key}".Length}\r\nAuthorization: Bearer secret\r\n";
+        Assert.Equal(status, (await _server.SendAsync("PUT", $"/v1/kv/{arrived}", headers, "v")).Status);
     }
 
     [Fact]

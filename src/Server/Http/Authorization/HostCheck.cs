@@ -20,6 +20,12 @@ internal sealed class HostCheck
         "requests from pages of another origin are refused, except for links"
     );
 
+    private static readonly ApiProblem ProxyHostProblem = new(
+        StatusCodes.Status421MisdirectedRequest,
+        ProblemType.WrongHost,
+        "the dashboard's host is not a name of this server; add it to Http:AllowedHosts"
+    );
+
     private readonly HashSet<string>? _allowedNames; // null if every host is allowed
     private readonly HashSet<IPAddress> _allowedAddresses = [];
     private readonly bool _allowsLoopback;
@@ -50,7 +56,7 @@ internal sealed class HostCheck
     }
 
     /// <summary>Returns why a request is denied, or null.</summary>
-    public ApiProblem? FindProblem(HttpRequest request, RequestTarget target)
+    public ApiProblem? FindProblem(HttpRequest request, RequestTarget target, bool requiresTokens)
     {
         // If the request target is an absolute URI, its host counts instead of the Host header (RFC 9112, section
         // 3.2.2).
@@ -69,12 +75,49 @@ internal sealed class HostCheck
             );
         }
 
-        if (IsSameOrigin(request.Headers, host) || IsLink(request))
+        return IsLink(request) ? null : FindOriginProblem(request, target, host, requiresTokens);
+    }
+
+    private ApiProblem? FindOriginProblem(HttpRequest request, RequestTarget target, string host, bool requiresTokens)
+    {
+        IHeaderDictionary headers = request.Headers;
+        if (headers.TryGetValue("Sec-Fetch-Site", out StringValues site) && !IsAllowedFetchSite(site))
+        {
+            return OtherOriginProblem;
+        }
+
+        // The dashboard's files are public. A browser sends an origin for its scripts, which cannot add a header.
+        if (headers.Origin.Count == 0 || (request.IsRead() && target.Path.StartsWith("/ui/")))
         {
             return null;
         }
 
-        return OtherOriginProblem;
+        string origin = headers.Origin.ToString();
+        int schemeEnd = origin.IndexOf("://", StringComparison.Ordinal);
+        if (headers.Origin.Count > 1 || schemeEnd < 0)
+        {
+            return OtherOriginProblem;
+        }
+
+        // Compares only names and ports. The origin can be https while this server sees http, because a proxy can
+        // terminate TLS.
+        string defaultPort = origin.StartsWith("https:", StringComparison.OrdinalIgnoreCase) ? ":443" : ":80";
+        string originHost = WithPort(origin[(schemeEnd + "://".Length)..], defaultPort);
+        if (originHost.Equals(WithPort(host, defaultPort), StringComparison.OrdinalIgnoreCase))
+        {
+            return null;
+        }
+
+        // The hosts differ for the dashboard too, if a proxy has replaced the Host header. But only a page of the same
+        // origin can send the dashboard's header. Any other needs a CORS preflight, which this server never grants.
+        if (!headers.ContainsKey(KnownHeaders.PathLength))
+        {
+            return OtherOriginProblem;
+        }
+
+        // Such a proxy hides DNS rebinding from the check of the host. That matters if the page needs no access token.
+        bool mayBeRebound = !requiresTokens && _allowedNames is not null && !IsAllowed(originHost);
+        return mayBeRebound ? ProxyHostProblem : null;
     }
 
     // Returns true if a browser navigates to the URL, as after a click on a link. Such a request is allowed from any
@@ -83,22 +126,6 @@ internal sealed class HostCheck
         request.IsRead()
         && request.Headers.TryGetValue("Sec-Fetch-Dest", out StringValues destination)
         && destination == "document";
-
-    private static bool IsSameOrigin(IHeaderDictionary headers, string host)
-    {
-        if (headers.TryGetValue("Sec-Fetch-Site", out StringValues site) && !IsAllowedFetchSite(site))
-        {
-            return false;
-        }
-
-        StringValues origin = headers.Origin;
-        if (origin.Count == 0)
-        {
-            return true;
-        }
-
-        return origin.Count == 1 && OriginMatchesHost(origin[0] ?? "", host);
-    }
 
     // A browser sends "none" if the user has started the request, for example from the address bar.
     private static bool IsAllowedFetchSite(StringValues site)
@@ -110,22 +137,6 @@ internal sealed class HostCheck
 
         string? value = site[0]?.ToLowerInvariant();
         return value is "same-origin" or "none";
-    }
-
-    // Compares only names and ports. The origin can be https while this server sees http, because a proxy can terminate
-    // TLS.
-    private static bool OriginMatchesHost(string origin, string host)
-    {
-        int schemeEnd = origin.IndexOf("://", StringComparison.Ordinal);
-        if (schemeEnd < 0)
-        {
-            return false;
-        }
-
-        string defaultPort = origin.StartsWith("https:", StringComparison.OrdinalIgnoreCase) ? ":443" : ":80";
-        string originHost = WithPort(origin[(schemeEnd + "://".Length)..], defaultPort);
-        string requestHost = WithPort(host, defaultPort);
-        return originHost.Equals(requestHost, StringComparison.OrdinalIgnoreCase);
     }
 
     // Returns "name:port". If the host has no port, appends defaultPort, a text like ":80".

@@ -64,7 +64,8 @@ internal static class DashboardRoutes
 
     private static Task RedirectAsync(HttpContext context)
     {
-        context.Response.Redirect($"{Root}/");
+        // The URL is relative to "/" or "/ui", because a proxy may serve them below a path.
+        context.Response.Redirect("ui/");
         return Task.CompletedTask;
     }
 

@@ -40,7 +40,8 @@ export function setToken(text) {
  * The time limit covers the headers. A body may take longer, such as a stream of changes or a backup.
  */
 export async function send(path, { method = 'GET', headers = {}, body, signal, timeout = timeoutMs } = {}) {
-  const allHeaders = { ...headers };
+  // By this header, the node recognizes its own page behind a proxy, and notices if the proxy has changed a key.
+  const allHeaders = { ...headers, 'Diststore-Path-Length': decodeURIComponent(path.split('?')[0]).length };
   const sentToken = token;
   if (token) allHeaders.Authorization = `Bearer ${token}`;
   const limit = new AbortController();
@@ -48,7 +49,8 @@ export async function send(path, { method = 'GET', headers = {}, body, signal, t
   const signals = signal ? [limit.signal, signal] : [limit.signal];
   let response;
   try {
-    response = await fetch(path, {
+    // The address is relative to the folder "ui", because a proxy may serve the node below a path.
+    response = await fetch(`..${path}`, {
       method,
       headers: allHeaders,
       body,

@@ -1,3 +1,5 @@
+using System.Globalization;
+using Diststore.Server.Access;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
@@ -9,13 +11,17 @@ using Microsoft.Extensions.Primitives;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>Checks the target, transfer coding, host and origin of every request.</summary>
-internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions options)
+internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions options, TokenAuthenticator tokens)
 {
     private static readonly ApiProblem UnknownCoding = new(
         StatusCodes.Status501NotImplemented,
         ProblemType.NotImplemented,
         "the only supported transfer coding is chunked",
         ClosesConnection: true
+    );
+
+    private static readonly ApiProblem ChangedPath = ApiProblem.BadRequest(
+        "a proxy has changed the key, probably at // or /../; use the command diststore for this key"
     );
 
     private readonly HostCheck _hosts = new(options.AllowedHosts);
@@ -46,6 +52,17 @@ internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions
             return UnknownCoding;
         }
 
-        return _hosts.FindProblem(context.Request, target);
+        if (IsPathChanged(context.Request, target))
+        {
+            return ChangedPath;
+        }
+
+        return _hosts.FindProblem(context.Request, target, requiresTokens: !tokens.AllowsEveryRequest);
     }
+
+    // If nginx removes a prefix from the path, it also shortens "a//b" and "a/c/../b" to "a/b", even if the slashes are
+    // percent-encoded. The dashboard would then show, overwrite or delete another key.
+    private static bool IsPathChanged(HttpRequest request, RequestTarget target) =>
+        request.Headers.TryGetValue(KnownHeaders.PathLength, out StringValues length)
+        && length != Uri.UnescapeDataString(target.Path).Length.ToString(CultureInfo.InvariantCulture);
 }

@@ -41,6 +41,12 @@ internal static partial class KnownHeaders
     /// <summary>Marks the stored response to an earlier request with the same idempotency key.</summary>
     public const string Replayed = "Idempotency-Replayed";
 
+    /// <summary>
+    /// Marks a request of the dashboard. Its value is the length of the decoded path that the dashboard has sent, in
+    /// UTF-16 units.
+    /// </summary>
+    public const string PathLength = "Diststore-Path-Length";
+
     public const string ResourcePolicy = "Cross-Origin-Resource-Policy";
 
     public static readonly StringValues NoSniff = "nosniff";
