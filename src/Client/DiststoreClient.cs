@@ -48,7 +48,8 @@ public class DiststoreClient : IDisposable
         _options = options.CreateValidatedCopy();
         _instruments = new ClientInstruments(meterFactory, _options.TimeProvider);
         ILogger logger = (loggerFactory ?? NullLoggerFactory.Instance).CreateLogger<DiststoreClient>();
-        HttpMessageHandler handler = _options.CreateHandler?.Invoke() ?? CreateHandler(_options);
+        HttpMessageHandler handler = _options.CreateHandler?.Invoke()
+            ?? new TlsReloadHandler(_options, () => CreateHandler(_options), logger);
         _runner = new CallRunner(_options, handler, _instruments, logger);
         _leases = new Leases(this, _options.TimeProvider, _runner.Backoff);
         _reads = new EntryReads(_runner, session: null);
@@ -515,6 +516,9 @@ public class DiststoreClient : IDisposable
 
         GC.SuppressFinalize(this);
     }
+
+    /// <summary>Uses the bearer token and the certificate files of these options for later calls.</summary>
+    internal void UseCredentialsOf(DiststoreClientOptions changed) => _options.CopyCredentialsFrom(changed);
 
     private static PutOptions WithDefaultType(PutOptions? options, string contentType)
     {

@@ -1,6 +1,10 @@
 namespace Diststore.Client;
 
 /// <summary>Options of a <see cref="DiststoreClient"/>. The client copies the options when it is created.</summary>
+/// <remarks>
+/// A client of <c>AddDiststoreClient</c> or <c>AddDiststore</c> follows its configuration in <see cref="Token"/>,
+/// <see cref="CaFile"/>, <see cref="CertificateFile"/> and <see cref="KeyFile"/>.
+/// </remarks>
 public sealed class DiststoreClientOptions
 {
     /// <summary>The maximum number of <see cref="Addresses"/>.</summary>
@@ -74,7 +78,10 @@ public sealed class DiststoreClientOptions
     public int MaxConnectionsPerAddress { get; set; } = 256;
 
     /// <summary>A PEM file with the CAs of the servers' certificates, or null for the CAs of the system.</summary>
-    /// <remarks>The files of certificates are read once, when the client is created.</remarks>
+    /// <remarks>
+    /// If a file of certificates changes, the client reads all of them within a second, and calls
+    /// <see cref="ConfigureHandler"/> for a new handler. While a file is invalid, it keeps the previous certificates.
+    /// </remarks>
     public string? CaFile { get; set; }
 
     /// <summary>A PEM file with the client's certificate, for servers that require one.</summary>
@@ -103,6 +110,9 @@ public sealed class DiststoreClientOptions
 
     /// <summary>Returns a random number from 0.0 up to, but not including, 1.0.</summary>
     internal Func<double> RandomSource { get; set; } = Random.Shared.NextDouble;
+
+    /// <summary>Called if a changed file of certificates is invalid, for a client that has no logger.</summary>
+    internal Action<Exception>? OnUnusableFiles { get; set; }
 
     /// <summary>Adds server addresses.</summary>
     /// <exception cref="UriFormatException">An address is not an absolute URI.</exception>
@@ -140,6 +150,19 @@ public sealed class DiststoreClientOptions
         var copy = (DiststoreClientOptions)MemberwiseClone();
         copy.Addresses = [.. Addresses];
         return copy;
+    }
+
+    /// <summary>Takes the bearer token and the certificate files of other options, while calls may run.</summary>
+    /// <remarks>A missing value changes nothing, because a file of settings is empty while it is rewritten.</remarks>
+    internal void CopyCredentialsFrom(DiststoreClientOptions other)
+    {
+        Token = other.Token ?? Token;
+        CaFile = other.CaFile ?? CaFile;
+        if (other.CertificateFile is not null)
+        {
+            CertificateFile = other.CertificateFile;
+            KeyFile = other.KeyFile;
+        }
     }
 
     /// <summary>Returns a sentence for each invalid option.</summary>

@@ -17,7 +17,8 @@ public static class DiststoreConfigurationExtensions
     /// <param name="prefix">The key prefix. It must end with a slash.</param>
     /// <param name="configure">
     /// Changes the options. By default the addresses, their order, the bearer token and the certificate files come from
-    /// the section <c>Diststore</c> of the sources that were added before.
+    /// the section <c>Diststore</c> of the sources that were added before. The token and the files follow later changes
+    /// of that section, unless this action sets them.
     /// </param>
     /// <exception cref="ArgumentException">The prefix or an option is invalid.</exception>
     /// <exception cref="InvalidOperationException">
@@ -51,13 +52,15 @@ public static class DiststoreConfigurationExtensions
             (root as IDisposable)?.Dispose();
         }
 
+        var fromSection = new DiststoreClientOptions();
+        fromSection.CopyCredentialsFrom(options.Client);
         configure?.Invoke(options);
         if (options.LastKnownFile is not null)
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(options.LastKnownFile);
         }
 
-        return builder.Add(new DiststoreConfigurationSource(prefix, options));
+        return builder.Add(new DiststoreConfigurationSource(prefix, options, fromSection));
     }
 
     // Does not use the configuration binder, because the binder needs reflection.
@@ -79,10 +82,35 @@ public static class DiststoreConfigurationExtensions
         client.KeyFile = section[nameof(client.KeyFile)];
     }
 
-    private sealed class DiststoreConfigurationSource(string prefix, DiststoreConfigurationOptions options)
-        : IConfigurationSource
+    private sealed class DiststoreConfigurationSource(
+        string prefix,
+        DiststoreConfigurationOptions options,
+        DiststoreClientOptions fromSection
+    ) : IConfigurationSource
     {
-        public IConfigurationProvider Build(IConfigurationBuilder builder) =>
-            new DiststoreConfigurationProvider(prefix, options);
+        public IConfigurationProvider Build(IConfigurationBuilder builder)
+        {
+            var provider = new DiststoreConfigurationProvider(prefix, options);
+            provider.Sources = new EarlierSources(builder, this, sources => provider.UseCredentialsOf(Read(sources)));
+            return provider;
+        }
+
+        private DiststoreClientOptions Read(EarlierSources sources)
+        {
+            DiststoreClientOptions client = options.Client.CreateValidatedCopy();
+            client.Token = Current(nameof(client.Token), client.Token, fromSection.Token);
+            client.CaFile = Current(nameof(client.CaFile), client.CaFile, fromSection.CaFile);
+            client.CertificateFile = Current(
+                nameof(client.CertificateFile),
+                client.CertificateFile,
+                fromSection.CertificateFile
+            );
+            client.KeyFile = Current(nameof(client.KeyFile), client.KeyFile, fromSection.KeyFile);
+            return client;
+
+            // A value that the application has set in its code stays.
+            string? Current(string name, string? configured, string? firstInSection) =>
+                configured == firstInSection ? sources.Find($"{Section}:{name}") : configured;
+        }
     }
 }

@@ -33,7 +33,24 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         _prefix = prefix;
         _options = options;
         _time = options.Client.TimeProvider;
-        _client = new DiststoreClient(options.Client);
+        DiststoreClientOptions client = options.Client.CreateValidatedCopy();
+        client.OnUnusableFiles = Report;
+        _client = new DiststoreClient(client);
+    }
+
+    /// <summary>The sources of the client's settings. The provider disposes of them.</summary>
+    public EarlierSources? Sources { get; set; }
+
+    /// <summary>Uses the bearer token and the certificate files of these options, if they are valid.</summary>
+    public void UseCredentialsOf(DiststoreClientOptions changed)
+    {
+        if (changed.ValidationErrors().FirstOrDefault() is { } error)
+        {
+            Report(new ArgumentException(error));
+            return;
+        }
+
+        _client.UseCredentialsOf(changed);
     }
 
     /// <summary>Waits for the first values. Later calls do nothing, because the values are always current.</summary>
@@ -77,6 +94,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
 
     public void Dispose()
     {
+        Sources?.Dispose();
         _stop.Cancel();
         _client.Dispose();
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using Diststore.Client;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -53,17 +52,27 @@ public static class DiststoreClientServiceCollectionExtensions
         return configure is null ? options : options.Configure(configure);
     }
 
-    [SuppressMessage(
-        "Reliability",
-        "CA2000:Dispose objects before losing scope",
-        Justification = "The provider disposes of its services."
-    )]
-    private static DiststoreClient CreateClient(IServiceProvider provider, string name) =>
-        new(
-            provider.GetRequiredService<IOptionsMonitor<DiststoreClientOptions>>().Get(name),
+    private static DiststoreClient CreateClient(IServiceProvider provider, string name)
+    {
+        var monitor = provider.GetRequiredService<IOptionsMonitor<DiststoreClientOptions>>();
+        var client = new DiststoreClient(
+            monitor.Get(name),
             provider.GetService<ILoggerFactory>(),
             provider.GetService<IMeterFactory>()
         );
+
+        // The monitor reports only valid options. The subscription ends with the provider, like the client.
+        _ = monitor.OnChange(
+            (changed, changedName) =>
+            {
+                if (changedName == name)
+                {
+                    client.UseCredentialsOf(changed);
+                }
+            }
+        );
+        return client;
+    }
 
     private sealed class OptionsValidator : IValidateOptions<DiststoreClientOptions>
     {
