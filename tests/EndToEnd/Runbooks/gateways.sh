@@ -70,3 +70,26 @@ stop_gateways() {
   on proxy service haproxy stop
   for gateway in web gw1 gw2; do on $gateway service diststore-gateway stop; done
 }
+
+# resume_gateways: starts HAProxy, its gateways and the waiters again, with the new key of rotate-secrets.md.
+resume_gateways() {
+  local gateway key
+  key=$(on a diststored --config /etc/diststore/diststore.json --gateway-key gateway)
+  for gateway in gw1 gw2; do
+    echo "$key" >"$work/$gateway/etc/diststore/secrets/cluster-key"
+    on $gateway service diststore-gateway start
+  done
+  on proxy service haproxy start
+  until_ok 60 "writes through HAProxy" proxy_writes
+  start_waiters
+}
+
+serves_with_ca() { on web curl -fs -m 10 -o /dev/null "${trust[@]}" "https://${address[$1]}:8443/health/live"; }
+
+# test_new_ca: a client that trusts only the new CA reaches both gateways, and the waiters have kept their connections.
+test_new_ca() {
+  local gateway
+  cat "$work/a/etc/diststore/ca.pem" >"$work/web/etc/diststore/ca.pem"
+  for gateway in gw1 gw2; do until_ok 20 "$gateway has a certificate of the new CA" serves_with_ca $gateway; done
+  reach_waiters after-new-ca
+}

@@ -223,7 +223,11 @@ prepare() {
 prepare_block() {
   case ${1##*/}:$(<"$1") in
     *.replace-a-dead-machine.*'diststore join -'*) on b diststore join - <"$work/old.join" ;; # the block repeats it
-    *new/a-key.pem*) add_certificate ;; # not earlier, because the page replaces the CA first
+    *'>>ca.pem'*) resume_gateways ;;
+    *new/a-key.pem*) # not earlier, because the page replaces the CA first
+      test_new_ca
+      add_certificate
+      ;;
     *'token recover'*) lose_admin_tokens ;;
     *'backup --verify'*) revoke "$leaked" ;; # the backup and the export are older than this
   esac
@@ -239,7 +243,10 @@ finish() {
       stop_gateways
       ;;
     replace-a-dead-machine) test_replaced_machine ;;
-    rotate-secrets) keeps_configuration a b c ;;
+    rotate-secrets)
+      stop_gateways
+      keeps_configuration a b c
+      ;;
     back-up-and-restore)
       keeps_configuration a b c
       has "$(on a diststore config apply /var/backups/diststore/cluster.conf)" "skipped the token leaked"
