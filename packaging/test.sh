@@ -57,7 +57,11 @@ repack() {
   DPKG_DEB_COMPRESSOR_TYPE=none dpkg-deb --root-owner-group -b "$work/next" "$work/$1.deb" >/dev/null
 }
 version=$(dpkg-deb -f "$package" Version)
+# dpkg runs preinst just before it unpacks the files.
+printf '#!/bin/sh\nservice diststore-gateway status >/tmp/gateway-at-unpacking 2>&1 || true\n' >"$work/next/DEBIAN/preinst"
+chmod 755 "$work/next/DEBIAN/preinst"
 repack next +next
+rm "$work/next/DEBIAN/preinst"
 # Earlier packages had the settings as conffiles.
 install -D -m 644 -t "$work/next/etc/diststore" "$work"/next/usr/share/doc/diststore/examples/{diststore,gateway}.json
 printf '/etc/diststore/%s.json\n' diststore gateway >>"$work/next/DEBIAN/conffiles"
@@ -223,6 +227,20 @@ cat "$work/settings" >"$settings"
 install_on lone "$work/next.deb"
 [[ $(on lone diststore get greeting) == hello ]] || fail "the node does not run after the second upgrade"
 permit_is_free lone
+
+step "a gateway serves while an upgrade is unpacked, and then restarts"
+[[ $(dpkg-deb -f "$package" Recommends) != *logrotate* ]] || fail "the package recommends logrotate, which systemd does not need"
+on lone sh -c 'umask 027; diststored --config /etc/diststore/diststore.json --gateway-key gateway >/etc/diststore/secrets/gateway-key'
+echo '{"Diststore": {"Security": {"ClusterKeyFile": "/etc/diststore/secrets/gateway-key", "RequireTokens": true}}}' \
+  >"$work/lone/etc/diststore/gateway.json"
+on lone update-rc.d diststore-gateway enable
+on lone service diststore-gateway start >/dev/null
+before=$(<"$work/lone/run/diststore-gateway.pid")
+install_on lone "$work/next.deb"
+has "$(<"$work/lone/tmp/gateway-at-unpacking")" "diststore-gateway is running"
+if running_in lone | grep -x "$before"; then fail "the upgrade has left the former gateway running"; fi
+until_ok 60 "the upgraded gateway" "${beside[@]}" curl -fs -m 10 -o /dev/null http://127.0.0.1:8080/health/ready
+on lone update-rc.d diststore-gateway disable
 
 step "removed, then purged"
 on lone dpkg -r diststore >>"$work/lone.log" 2>&1
