@@ -30,6 +30,8 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     /// <summary>The limit for the write-ahead log.</summary>
     public long LogBytes => 2 * WriteBufferBytes;
 
+    private long LogAndFlushBytes => LogBytes + WriteBufferBytes;
+
     /// <summary>Returns the budget of a data directory. A disk of unknown size counts as large.</summary>
     public static DiskBudget Of(string path, long blockCacheBytes) =>
         new(DiskUsage.Read(path)?.SizeBytes ?? long.MaxValue, blockCacheBytes);
@@ -37,25 +39,29 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     /// <summary>Returns the free bytes that compactions need at one time, if that many bytes stay.</summary>
     public long RoomToCompact(long keptBytes) => Math.Min(keptBytes, RocksDbOptions.MaxCompactions * CompactionBytes);
 
-    /// <summary>Rates the free space of the disk.</summary>
-    /// <param name="freeBytes">The free space.</param>
+    /// <summary>Returns the needs of a store, with its reserve.</summary>
     /// <param name="tableBytes">The size of the store's table files.</param>
     /// <param name="keyBytes">
     /// The size of an index of the live keys. Deleting them adds such an index, that of their tombstones. So a store of
     /// short values grows by its deletes.
     /// </param>
-    public DiskSpace Rate(long freeBytes, long tableBytes, long keyBytes)
+    public DiskNeeds NeedsOf(long tableBytes, long keyBytes)
     {
-        long logAndFlushBytes = LogBytes + WriteBufferBytes;
-        if (freeBytes < logAndFlushBytes + RoomToCompact(tableBytes))
+        // A small store on a large disk never needs more than a second copy of its files.
+        long reserveBytes = Math.Min(ShareOfDisk(8), tableBytes + (2 * LogAndFlushBytes));
+        reserveBytes = Math.Max(reserveBytes, Math.Min(MinReserveBytes, ShareOfDisk(4)));
+        return new DiskNeeds(tableBytes, reserveBytes + keyBytes);
+    }
+
+    /// <summary>Rates the free space of the disk.</summary>
+    public DiskSpace Rate(long freeBytes, DiskNeeds needs)
+    {
+        if (freeBytes < LogAndFlushBytes + RoomToCompact(needs.FileBytes))
         {
             return DiskSpace.Full;
         }
 
-        // A small store on a large disk never needs more than a second copy of its files.
-        long reserveBytes = Math.Min(ShareOfDisk(8), tableBytes + (2 * logAndFlushBytes));
-        reserveBytes = Math.Max(reserveBytes, Math.Min(MinReserveBytes, ShareOfDisk(4)));
-        return freeBytes < reserveBytes + keyBytes ? DiskSpace.Low : DiskSpace.Enough;
+        return freeBytes < needs.ReserveBytes ? DiskSpace.Low : DiskSpace.Enough;
     }
 
     private long ShareOfDisk(int divisor) => Math.Max(diskBytes, MinDiskBytes) / divisor;

@@ -20,7 +20,7 @@ internal sealed class FreeSpaceMonitor
     private readonly GroupCommitter _committer;
     private readonly string _path;
     private readonly SharedResult<DiskSpace> _refresh;
-    private volatile Reading _last = new(FreeBytes: null, DiskSpace.Enough, FollowsFullDisk: false);
+    private volatile Reading _last = new(FreeBytes: null, Needs: default, DiskSpace.Enough, FollowsFullDisk: false);
 
     public FreeSpaceMonitor(RocksDatabase rocksDb, GroupCommitter committer, RocksStoreOptions options)
     {
@@ -33,6 +33,9 @@ internal sealed class FreeSpaceMonitor
 
     /// <inheritdoc cref="IStore.RecentFreeBytes"/>
     public long? RecentFreeBytes => Recent.FreeBytes;
+
+    /// <inheritdoc cref="IStore.RecentNeeds"/>
+    public DiskNeeds RecentNeeds => Recent.Needs;
 
     /// <inheritdoc cref="IStore.RecentSpace"/>
     public DiskSpace RecentSpace
@@ -65,23 +68,24 @@ internal sealed class FreeSpaceMonitor
     {
         bool followsFullDisk = HasMetFullDisk;
         long? freeBytes = DiskUsage.Read(_path)?.FreeBytes;
-        DiskSpace space = freeBytes is { } known ? _rocksDb.Use(() => Rate(known)) : DiskSpace.Enough;
+        DiskNeeds needs = freeBytes is null ? default : _rocksDb.Use(ReadNeeds);
+        DiskSpace space = freeBytes is { } known ? _rocksDb.Budget.Rate(known, needs) : DiskSpace.Enough;
         if (followsFullDisk && space != DiskSpace.Full && !CanWriteNewFile())
         {
             space = DiskSpace.Full;
         }
 
-        _last = new Reading(freeBytes, space, followsFullDisk);
+        _last = new Reading(freeBytes, needs, space, followsFullDisk);
         return space;
     }
 
-    private DiskSpace Rate(long freeBytes)
+    private DiskNeeds ReadNeeds()
     {
         // Both numbers are upper limits for the live keys: one includes the deleted keys, and the other the values.
         StoreState state = _committer.State;
         long withValues = state.LiveBytes + (state.Entries * IndexRowOverheadBytes);
         long keyBytes = Math.Min(_rocksDb.TableBytes(ColumnFamily.Changes), withValues);
-        return _rocksDb.Budget.Rate(freeBytes, _rocksDb.TotalTableBytes, keyBytes);
+        return _rocksDb.Budget.NeedsOf(_rocksDb.TotalTableBytes, keyBytes);
     }
 
     // A disk can be full although it reports free bytes: it may lack inodes, or its volume may be thinly provisioned.
@@ -102,5 +106,5 @@ internal sealed class FreeSpaceMonitor
     }
 
     // FollowsFullDisk is true if the reading began after a write of the store had found the disk full.
-    private sealed record Reading(long? FreeBytes, DiskSpace Space, bool FollowsFullDisk);
+    private sealed record Reading(long? FreeBytes, DiskNeeds Needs, DiskSpace Space, bool FollowsFullDisk);
 }

@@ -115,6 +115,9 @@ public sealed partial class RocksStore : IStore
     /// <inheritdoc/>
     public DiskSpace RecentSpace => _freeSpace.RecentSpace;
 
+    /// <inheritdoc/>
+    public DiskNeeds RecentNeeds => _freeSpace.RecentNeeds;
+
     /// <summary>Opens the store in a folder, or creates one.</summary>
     /// <exception cref="StoreOpenException">The folder was not opened, and nothing in it was changed.</exception>
     public static RocksStore Open(RocksStoreOptions options)

@@ -90,6 +90,9 @@ public sealed class MemoryStore : IStore
     public DiskSpace RecentSpace => DiskSpace.Enough;
 
     /// <inheritdoc/>
+    public DiskNeeds RecentNeeds => default;
+
+    /// <inheritdoc/>
     public DiskStats ReadDiskStats() => new(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
 
     /// <inheritdoc/>

@@ -90,6 +90,8 @@ internal sealed class FailingStore : IStore
 
     public DiskSpace RecentSpace => Space;
 
+    public DiskNeeds RecentNeeds => _inner.RecentNeeds;
+
     public DiskStats ReadDiskStats() => _inner.ReadDiskStats();
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>

@@ -17,10 +17,12 @@ public sealed class DiskBudgetTests
     public void The_reserve_leaves_room_to_write_and_to_compact(long disk, long tables, long reserve)
     {
         var budget = new DiskBudget(disk * MiB, blockCacheBytes: 64 * MiB);
+        DiskNeeds needs = budget.NeedsOf(tables * MiB, keyBytes: 0);
 
-        Assert.Equal(DiskSpace.Enough, budget.Rate(reserve * MiB, tables * MiB, keyBytes: 0));
-        Assert.Equal(DiskSpace.Low, budget.Rate((reserve * MiB) - 1, tables * MiB, keyBytes: 0));
-        Assert.Equal(DiskSpace.Low, budget.Rate(reserve * MiB, tables * MiB, keyBytes: 1));
-        Assert.Equal(DiskSpace.Full, budget.Rate(budget.LogBytes, tables * MiB, keyBytes: 0));
+        Assert.Equal(new DiskNeeds(tables * MiB, reserve * MiB), needs);
+        Assert.Equal(DiskSpace.Enough, budget.Rate(reserve * MiB, needs));
+        Assert.Equal(DiskSpace.Low, budget.Rate((reserve * MiB) - 1, needs));
+        Assert.Equal(DiskSpace.Low, budget.Rate(reserve * MiB, budget.NeedsOf(tables * MiB, keyBytes: 1)));
+        Assert.Equal(DiskSpace.Full, budget.Rate(budget.LogBytes, needs));
     }
 }

@@ -155,6 +155,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _roleManager.ViewEntered += _poller.ResetFailingTime;
         _roleManager.ViewEntered += _poller.PollSoon;
         _roleManager.DataChanged += _gatewayFeed.OnChanged;
+        _observer.RoundEnded += new LowDiskStepDown(_context, _roleManager, _roleChanges).Check;
 
         if (_context.Instruments.Meter is { } meter)
         {

@@ -7,7 +7,7 @@ using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 
-/// <summary>Changes roles at an operator's request, and before the node stops.</summary>
+/// <summary>Changes roles on request, and before the node stops.</summary>
 internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, ActiveRequests requests)
 {
     /// <summary>A stopping master waits this long for a successor, which may have to sync first.</summary>
@@ -33,8 +33,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     ) => ServeAsync(() => CallRegistryOnceAsync(request), cancellation);
 
     /// <summary>
-    /// Gives up this node's role at an operator's request. A primary hands its role over to the secondary. A secondary
-    /// or learner stops being a master. Thread-safe.
+    /// Gives up this node's role. A primary hands its role over to the secondary. A secondary or learner
+    /// stops being a master. Thread-safe.
     /// </summary>
     public Task<RoleResult> StepDownAsync() => ServeAsync(GiveUpRoleAsync, CancellationToken.None);
 

@@ -92,9 +92,12 @@ internal static class Election
     /// <summary>
     /// Sorts the candidates for the learner. The node with the most keys comes first. A node that has stepped down may
     /// limp, so it is a candidate only if all others have stepped down after it. A node with a low disk would make the
-    /// cluster refuse writes, so it is a candidate only if no other node has room.
+    /// cluster refuse writes, so it is a candidate only if all others are low too. The same holds for a node that has
+    /// no room for the primary's files.
     /// </summary>
-    public static PingReply[] RankLearners(IEnumerable<PingReply> nodes)
+    /// <param name="nodes">The candidates.</param>
+    /// <param name="primary">The disk of the primary.</param>
+    public static PingReply[] RankLearners(IEnumerable<PingReply> nodes, DiskReport primary)
     {
         PingReply[] ranked =
         [
@@ -105,7 +108,8 @@ internal static class Election
         ];
         return [.. ranked.TakeWhile(node => Handicap(node) == Handicap(ranked[0]))];
 
-        static (DiskSpace, long) Handicap(PingReply node) => (node.Disk.Space, node.StepDownEpoch);
+        (DiskSpace, bool, long) Handicap(PingReply node) =>
+            (node.Disk.Space, !node.HasRoomFor(primary), node.StepDownEpoch);
     }
 
     /// <summary>Tells operators why the first of these candidates has won.</summary>

@@ -89,7 +89,8 @@ internal static class FailoverPolicy
         IEnumerable<PingReply> others = detector.Replies.Values.Where(reply =>
             reply.Id.StoreId != next.Primary.StoreId
         );
-        PingReply[] ranked = Election.RankLearners(others.Where(detector.CanBecomeLearner));
+        DiskReport primary = detector.FindByStore(next.Primary)?.Disk ?? new DiskReport();
+        PingReply[] ranked = Election.RankLearners(others.Where(detector.CanBecomeLearner), primary);
         if (ranked.Length == 0)
         {
             return new ViewChange(next, reason);
@@ -319,7 +320,8 @@ internal static class FailoverPolicy
 
     // Called while the learner is doing a full sync. Finds a node that would be in sync sooner, because its store has
     // the view's timeline and needs only changes. That node must reach the primary. Otherwise it would stall, be
-    // replaced and be chosen again, and so interrupt each new full sync.
+    // replaced and be chosen again, and so interrupt each new full sync. Its disk must not be low, because the cluster
+    // would then refuse writes.
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
@@ -334,7 +336,7 @@ internal static class FailoverPolicy
                 node.Timeline == view.Timeline
                 && node.SyncPosition != LogPosition.Zero
                 && node.SyncPosition.Sequence >= compactedThrough;
-            return !isMaster && isAvailable && needsOnlyChanges;
+            return !isMaster && isAvailable && needsOnlyChanges && node.Disk.Space == DiskSpace.Enough;
         }
     }
 }

@@ -67,6 +67,9 @@ internal static partial class NodeLog
     [LoggerMessage(14, LogLevel.Warning, "Stopping while still {Role}: no other node took the role over in time")]
     public static partial void StoppedWithRole(this ILogger log, NodeRole role);
 
+    [LoggerMessage(64, LogLevel.Warning, "Stepped down, because the disk is nearly full and {Successor} has room")]
+    public static partial void SteppedDownWithLowDisk(this ILogger log, string successor);
+
     [LoggerMessage(15, LogLevel.Warning, "An operation ended because the store has failed: {Reason}")]
     public static partial void OperationFailed(this ILogger log, string reason);
 

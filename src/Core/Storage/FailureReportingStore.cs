@@ -38,6 +38,8 @@ internal sealed class FailureReportingStore(
 
     public DiskSpace RecentSpace => inner.RecentSpace;
 
+    public DiskNeeds RecentNeeds => inner.RecentNeeds;
+
     public DiskStats ReadDiskStats() => inner.ReadDiskStats();
 
     public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>

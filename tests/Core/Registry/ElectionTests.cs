@@ -16,7 +16,7 @@ public sealed class ElectionTests
     [InlineData("(g: 7 keys, f: 6 keys, e: 5 keys, d: 4 keys, c: 3 keys, and 2 more)", 1, 2, 3, 4, 5, 6, 7)]
     public void A_learner_wins_by_its_keys(string reason, params int[] keys)
     {
-        PingReply[] ranked = Election.RankLearners(keys.Select(static (count, i) => Node($"{(char)('a' + i)}", count)));
+        PingReply[] ranked = Rank(keys.Select(static (count, i) => Node($"{(char)('a' + i)}", count)));
         Assert.EndsWith(reason, Election.Explain(ranked), StringComparison.Ordinal);
     }
 
@@ -27,8 +27,8 @@ public sealed class ElectionTests
     {
         PingReply last = Node("a", 9) with { StepDownEpoch = 7 };
         PingReply other = Node("b", 0) with { StepDownEpoch = epochOfOther };
-        Assert.Equal([other], Election.RankLearners([last, other]));
-        Assert.Equal([last], Election.RankLearners([last]));
+        Assert.Equal([other], Rank([last, other]));
+        Assert.Equal([last], Rank([last]));
     }
 
     [Fact]
@@ -36,8 +36,27 @@ public sealed class ElectionTests
     {
         PingReply low = Node("a", 9) with { Disk = new DiskReport(Space: DiskSpace.Low) };
         PingReply other = Node("b", 0) with { StepDownEpoch = 7 };
-        Assert.Equal([other], Election.RankLearners([low, other]));
-        Assert.Equal([low], Election.RankLearners([low]));
+        Assert.Equal([other], Rank([low, other]));
+        Assert.Equal([low], Rank([low]));
+    }
+
+    [Fact]
+    public void A_node_without_room_for_the_primarys_files_is_a_candidate_only_if_no_other_has_it()
+    {
+        PingReply small = Node("a", 9) with { Details = new(FreeBytes: 120) };
+        PingReply large = Node("b", 0) with { Details = new(FreeBytes: 121) };
+        Assert.Equal([large], Rank([small, large]));
+        Assert.Equal([small], Rank([small]));
+    }
+
+    [Theory]
+    [InlineData(50, 100)]
+    [InlineData(500, 1000)]
+    public void Among_nodes_that_all_have_room_or_all_lack_it_the_keys_decide(long less, long more)
+    {
+        PingReply withKeys = Node("a", 9) with { Details = new(FreeBytes: less) };
+        PingReply empty = Node("b", 0) with { Details = new(FreeBytes: more) };
+        Assert.Equal([withKeys, empty], Rank([empty, withKeys]));
     }
 
     [Theory]
@@ -72,6 +91,9 @@ public sealed class ElectionTests
         );
         Assert.EndsWith("only b has data on its disk: 2 keys", first.Reason, StringComparison.Ordinal);
     }
+
+    private static PingReply[] Rank(IEnumerable<PingReply> nodes) =>
+        Election.RankLearners(nodes, new DiskReport(FileBytes: 100, ReserveBytes: 10));
 
     private static ViewChange Elect(string? writer, params PingReply[] nodes) =>
         Election.CreateFirstView(nodes, writer, Guid.NewGuid(), Guid.NewGuid())!;

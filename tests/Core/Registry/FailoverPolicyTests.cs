@@ -358,6 +358,17 @@ public sealed class FailoverPolicyTests
                 ],
                 null
             ),
+            ["a returned master, but its disk is low"] = new(
+                Learning,
+                [
+                    [
+                        Ping(A),
+                        Pulling(B, 1, fully: true),
+                        Holding(C) with { Disk = new(Space: DiskSpace.Low), Details = new(LiveBytes: 1000) },
+                    ],
+                ],
+                null
+            ),
             ["a returned master, but it does not reach the primary"] = new(
                 Learning,
                 [

@@ -37,6 +37,37 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         await SmallDisk.HoldsAsync(cluster[2].Http);
     }
 
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task A_primary_whose_disk_is_low_steps_down_and_writes_resume()
+    {
+        using SmallDisk disk = SmallDisk.Mount("400m");
+        await using ProcessCluster cluster = await StartAsync(3, [disk]);
+        HttpApi http = cluster[1].Http;
+        await http.PostUntilDoneAsync("first", "1", cluster.Tails);
+        ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+        Assert.Equal("node-01", before.Primary);
+
+        disk.Resize("20m");
+        var clock = Stopwatch.StartNew();
+        await UntilNewKeyGetsAsync(507);
+        await UntilNewKeyGetsAsync(201);
+        output.WriteLine($"writes resumed after {clock.Elapsed.TotalSeconds:0.0} s");
+
+        ClusterView after = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
+        Assert.DoesNotContain("node-01", after.Masters);
+
+        Task UntilNewKeyGetsAsync(int status) =>
+            Eventually.TrueAsync(
+                async () =>
+                {
+                    Answer answer = await http.PutAsync($"{Guid.NewGuid():N}", "1");
+                    return answer.Status == status ? null : $"{answer}";
+                },
+                2 * Deadline,
+                cluster.Tails
+            );
+    }
+
     [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(1)]
     [InlineData(2)]

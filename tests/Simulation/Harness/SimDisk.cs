@@ -12,6 +12,9 @@ namespace Diststore.Simulation.Harness;
 /// </summary>
 internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup? backup = null)
 {
+    /// <summary>The free space below which a disk is low.</summary>
+    public const long ReserveBytes = 1000;
+
     private SimBackup? _start = backup;
     private readonly List<(DateTimeOffset At, Action<MemoryStore> Operation)> _log = [];
     private readonly List<(int Operations, LogPosition Last)> _syncs = [];
@@ -30,6 +33,9 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     /// to the fsync that is under way.
     /// </summary>
     public TimeSpan Slowness { get; set; }
+
+    /// <summary>The space that other files leave to the store; null if it is unknown.</summary>
+    public long? RoomBytes { get; set; }
 
     /// <summary>True while reads wait. Those of snapshots cannot, because the simulation has only one thread.</summary>
     public bool HangsInReads { get; set; }

@@ -54,9 +54,11 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public IQuarantine Quarantine => this;
 
-    public long? RecentFreeBytes => disk.Content.RecentFreeBytes;
+    public long? RecentFreeBytes => disk.RoomBytes - State.LiveBytes;
 
-    public DiskSpace RecentSpace => disk.Content.RecentSpace;
+    public DiskSpace RecentSpace => RecentFreeBytes < SimDisk.ReserveBytes ? DiskSpace.Low : DiskSpace.Enough;
+
+    public DiskNeeds RecentNeeds => new(State.LiveBytes, SimDisk.ReserveBytes);
 
     public DiskStats ReadDiskStats() => disk.Content.ReadDiskStats();
 

@@ -242,6 +242,9 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
                 + "and a loss if its disk was restored"
         );
 
+    internal void SteppedDownWithLowDisk(string successor) =>
+        Warning(DiskKind, $"{node} stepped down", $"its disk is nearly full, and {successor} has room");
+
     internal void Repairing() =>
         Warning(DiskKind, $"{node} repairs its data with what the other nodes have", "no intact master is left");
 

@@ -42,7 +42,7 @@ public sealed record LearnerReport(
 /// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
 /// <param name="IsStarting">True if it has not joined the cluster yet.</param>
 /// <param name="StepDownEpoch">
-/// The epoch in which this incarnation last left the masters at an operator's request; zero if it never did.
+/// The epoch in which this incarnation last stepped down from the masters; zero if it never did.
 /// </param>
 /// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
@@ -86,7 +86,7 @@ public sealed record PingReply(
     [property: Id(31)] string? RedisUrl = null
 )
 {
-    /// <summary>The figures that are only shown to people.</summary>
+    /// <summary>The figures that are mainly for operators.</summary>
     [Id(32)]
     public NodeDetails Details { get; init; } = new();
 
@@ -121,6 +121,14 @@ public sealed record PingReply(
 
     /// <summary>Returns whether that master has just answered a ping of the node.</summary>
     public bool HasContacted(MasterId master) => Reached is not null && Reached.Contains(master);
+
+    /// <summary>
+    /// Returns whether the node's disk is not low, and has room for a master's files and twice its reserve. With one
+    /// reserve, a copy could be low again at once. A disk that the node shares with a low master has no such room, and
+    /// neither has an empty disk of the size that the master's own store has filled.
+    /// </summary>
+    public bool HasRoomFor(DiskReport master) =>
+        Disk.Space == DiskSpace.Enough && Details.FreeBytes > master.FileBytes + (2 * master.ReserveBytes);
 }
 
 /// <summary>The state of a node's disk, in the reply to a ping.</summary>
@@ -131,15 +139,19 @@ public sealed record PingReply(
 /// <param name="IsInGracePeriod">True while the store may be busy with a large batch.</param>
 /// <param name="LastFsync">The duration of the last write that ended with an fsync.</param>
 /// <param name="Space">The free space, compared with the needs of the node's store.</param>
+/// <param name="FileBytes">The size of the store's files.</param>
+/// <param name="ReserveBytes">The free space below which the disk is low; zero if it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.diskreport")]
 public sealed record DiskReport(
     [property: Id(0)] bool HasWritten = false,
     [property: Id(1)] bool IsInGracePeriod = false,
     [property: Id(2)] TimeSpan LastFsync = default,
-    [property: Id(3)] DiskSpace Space = DiskSpace.Enough
+    [property: Id(3)] DiskSpace Space = DiskSpace.Enough,
+    [property: Id(4)] long FileBytes = 0,
+    [property: Id(5)] long ReserveBytes = 0
 );
 
-/// <summary>The part of a <see cref="PingReply"/> on which no decision about roles depends.</summary>
+/// <summary>The part of a <see cref="PingReply"/> that is mainly for operators.</summary>
 /// <param name="Url">The URL of its HTTP API.</param>
 /// <param name="Version">The version of its software.</param>
 /// <param name="Warnings">The problems that its operator should act on; <see langword="null"/> for none.</param>

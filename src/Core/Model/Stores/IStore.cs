@@ -45,6 +45,9 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     DiskSpace RecentSpace { get; }
 
+    /// <summary>The needs at the time of <see cref="RecentFreeBytes"/>; zero if that is unknown. Thread-safe.</summary>
+    DiskNeeds RecentNeeds { get; }
+
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
     DiskStats ReadDiskStats();
 

@@ -62,6 +62,9 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private MasterId[]? _reachedNodes; // the nodes that replied in the last round
     private long _lastRoundStartedAt; // a timestamp
 
+    /// <summary>Raised after each round.</summary>
+    public event Action? RoundEnded;
+
     /// <summary>The latest result: whether the cluster accepts writes and can fail over. Thread-safe.</summary>
     public Availability LatestAvailability => _availability;
 
@@ -145,6 +148,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
                 Update(replies);
                 CountAndLogOutage();
                 TrackAndLogFullStore();
+                RoundEnded?.Invoke();
                 await context.DelayToNextPeriod(Period);
             }
         }

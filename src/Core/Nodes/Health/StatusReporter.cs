@@ -133,6 +133,7 @@ internal sealed class StatusReporter(
         List<string> warnings = CollectWarnings(quarantined);
         long replicatedKeys = CountsStoreInsteadOfCache() ? state.Entries : cache.Count;
         VoterReport voters = context.Services.Voters();
+        DiskNeeds needs = store.RecentNeeds;
         return new PingReply(
             context.Self,
             state.View,
@@ -162,7 +163,7 @@ internal sealed class StatusReporter(
         )
         {
             IsWarmPrimary = roleManager.Primary?.Age >= context.Settings.Timeouts.WarmUp,
-            Disk = new DiskReport(hasWritten, isInGracePeriod, context.Disk.LastFsync, store.RecentSpace),
+            Disk = new DiskReport(hasWritten, isInGracePeriod, context.Disk.LastFsync, store.RecentSpace, needs.FileBytes, needs.ReserveBytes),
             Details = new NodeDetails(
                 context.Settings.Url,
                 context.Settings.Version,
