@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
+using Diststore.Cli.Setup;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
 
@@ -79,7 +80,7 @@ internal sealed class BackupCommand : ClusterCommand
             }
 
             // Prints no summary, because the summary would become a part of the backup.
-            await DownloadAsync(client, stream, cancellationToken);
+            await DownloadAsync(client, stream, reserve: null, cancellationToken);
             return ExitCode.Success;
         }
 
@@ -87,7 +88,7 @@ internal sealed class BackupCommand : ClusterCommand
         {
             await using (stream)
             {
-                bytes = await DownloadAsync(client, stream, cancellationToken);
+                bytes = await DownloadAsync(client, stream, reserve: null, cancellationToken);
             }
         }
         else
@@ -95,30 +96,44 @@ internal sealed class BackupCommand : ClusterCommand
             // OpenOutputAsync returns null for a regular or new file. Such a file is replaced or created only when the
             // backup is complete.
             file = Path.GetFullPath(file);
-            bool overwrite = parsed.GetValue(_overwrite);
-            // Checks the target of a symbolic link: a link to a file that does not exist yet needs no --overwrite.
-            if (!overwrite && File.Exists(FileNames.FollowLinks(file)))
-            {
-                throw new UsageException($"{file} exists; use --overwrite to replace it");
-            }
-
-            await using var target = new AtomicFile(file);
-            string folder = Path.GetDirectoryName(FileNames.FollowLinks(file))!;
-            if (new DriveInfo(folder).DriveType == DriveType.Ram)
-            {
-                throw new UsageException(
-                    $"{folder} is in memory, so the backup would vanish; name a disk, or - for standard output"
-                );
-            }
-
-            bytes = await DownloadAsync(client, target.Content, cancellationToken);
-            target.Complete(overwrite);
+            bytes = await WriteFileAsync(client, file, parsed, cancellationToken);
         }
 
         IReadOnlyList<string> deleted = keep is { } count ? DeleteOldBackups(file, count) : [];
         string deletedText = deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "";
         string table = $"{file}: {Bytes.Text(bytes)}{deletedText}";
         return await PrintAsync(parsed, new BackupOutput(file, bytes, deleted), file, table);
+    }
+
+    private async Task<long> WriteFileAsync(
+        DiststoreClient client,
+        string file,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        bool overwrite = parsed.GetValue(_overwrite);
+        // Checks the target of a symbolic link: a link to a file that does not exist yet needs no --overwrite.
+        if (!overwrite && File.Exists(FileNames.FollowLinks(file)))
+        {
+            throw new UsageException($"{file} exists; use --overwrite to replace it");
+        }
+
+        await using var target = new AtomicFile(file);
+        string folder = Path.GetDirectoryName(FileNames.FollowLinks(file))!;
+        var disk = new DriveInfo(folder);
+        if (disk.DriveType == DriveType.Ram)
+        {
+            throw new UsageException(
+                $"{folder} is in memory, so the backup would vanish; name a disk, or - for standard output"
+            );
+        }
+
+        ServerSettings? settings = SharedOptions.ReadSettings(Shared.FolderOf(parsed));
+        NodeReserve? reserve = await NodeReserve.FindAsync(client, settings, disk, cancellationToken);
+        long bytes = await DownloadAsync(client, target.Content, reserve, cancellationToken);
+        target.Complete(overwrite);
+        return bytes;
     }
 
     private IReadOnlyList<string> DeleteOldBackups(string newestFile, int keep)
@@ -144,9 +159,9 @@ internal sealed class BackupCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private async Task<long> DownloadAsync(DiststoreClient client, Stream to, CancellationToken cancellationToken)
+    private async Task<long> DownloadAsync(DiststoreClient client, Stream to, NodeReserve? reserve, CancellationToken cancellationToken)
     {
         using var progress = new ProgressLine(Terminal);
-        return await new BackupDownload(client, progress.ReportBytes).RunAsync(to, cancellationToken);
+        return await new BackupDownload(client, progress.ReportBytes, reserve).RunAsync(to, cancellationToken);
     }
 }

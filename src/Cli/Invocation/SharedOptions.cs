@@ -192,7 +192,8 @@ internal sealed class SharedOptions(Terminal terminal)
         return ReadSettings(FolderOf(parsed)) is { } settings ? (settings.Urls, true) : ([DefaultUrl], false);
     }
 
-    private static ServerSettings? ReadSettings(SettingsFolder folder)
+    /// <summary>Returns the settings in a folder, or null if this user sees none.</summary>
+    public static ServerSettings? ReadSettings(SettingsFolder folder)
     {
         try
         {

@@ -6,13 +6,14 @@ namespace Diststore.Cli.Operating;
 /// <summary>Downloads a backup of a cluster.</summary>
 /// <param name="client">The cluster.</param>
 /// <param name="progress">Receives the number of bytes so far.</param>
-internal sealed class BackupDownload(DiststoreClient client, Action<long> progress)
+/// <param name="reserve">The reserve of a node on the same file system, if any.</param>
+internal sealed class BackupDownload(DiststoreClient client, Action<long> progress, NodeReserve? reserve)
 {
     private const int BufferBytes = 256 * 1024;
     private const string IncompleteMessage = "the backup is incomplete";
 
     /// <summary>Writes the backup to a stream and returns its size.</summary>
-    /// <exception cref="CommandFailedException">The backup is incomplete.</exception>
+    /// <exception cref="CommandFailedException">The backup is incomplete, or has no room.</exception>
     public async Task<long> RunAsync(Stream to, CancellationToken cancellationToken)
     {
         await using Stream from = await client.Cluster.OpenBackupAsync(cancellationToken);
@@ -27,6 +28,7 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
                 break;
             }
 
+            reserve?.RequireRoom(bytesRead);
             checksum.Append(buffer.AsSpan(0, bytesRead));
             await to.WriteAsync(buffer.AsMemory(0, bytesRead), cancellationToken);
             totalBytes += bytesRead;

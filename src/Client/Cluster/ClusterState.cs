@@ -151,4 +151,10 @@ public sealed record NodeState
     /// if no answers arrive. It is <see langword="null"/> for the primary, and for a node that is not reachable.
     /// </summary>
     public string? WhoHas { get; init; }
+
+    /// <summary>
+    /// The free space that the node needs on its disk, or 0 if that is unknown. If a master has less, writes that store
+    /// more are refused.
+    /// </summary>
+    public long ReserveBytes { get; init; }
 }

@@ -68,6 +68,7 @@ public enum WhoHasMode
 /// <param name="Version">The version of its software.</param>
 /// <param name="WhoHas">The way in which it asks for keys; <see langword="null"/> if that is unknown.</param>
 /// <param name="Limits">Its limits that must equal those of other processes, by the name of their setting.</param>
+/// <param name="ReserveBytes">The free space below which its disk is low; zero if it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
 public sealed record NodeStatus(
     [property: Id(0)] string Name,
@@ -80,7 +81,8 @@ public sealed record NodeStatus(
     [property: Id(7)] string? Url = null,
     [property: Id(8)] string? Version = null,
     [property: Id(10)] WhoHasMode? WhoHas = null,
-    [property: Id(12)] Dictionary<string, string>? Limits = null
+    [property: Id(12)] Dictionary<string, string>? Limits = null,
+    [property: Id(13)] long ReserveBytes = 0
 );
 
 /// <summary>

@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
+using Diststore.Cli.Setup;
+using Diststore.Core.Model;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -57,6 +59,40 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.StartsWith("diststore: the backup is incomplete: ", run.Error, StringComparison.Ordinal);
         Assert.Equal(["a.backup"], Files());
         Assert.Equal(42, new FileInfo(_folder["a.backup"]).Length);
+    }
+
+    [Fact]
+    public async Task A_backup_stops_before_the_reserve_of_the_local_node_and_deletes_no_older_one()
+    {
+        const string Older = "diststore-20240101T000000Z.backup";
+        await File.WriteAllTextAsync(_folder[Older], "");
+        using TempDirectory settings = SetUpNode(_folder.Path, reserveBytes: new DriveInfo(_folder.Path).TotalSize);
+        Serve(300_000);
+
+        CliRun run = await BackUpAsync("", "--keep", "1", "--directory", settings.Path);
+
+        Assert.Equal(ExitCode.File, run.Code);
+        Assert.Contains("the node a, which could stop writes. Back up to another", run.Error, StringComparison.Ordinal);
+        Assert.Equal([Older], Files());
+    }
+
+    [Fact]
+    public async Task A_backup_beside_a_node_with_room_is_made()
+    {
+        using TempDirectory settings = SetUpNode(_folder.Path, reserveBytes: 1000);
+        Serve(300_000);
+
+        Assert.Equal(0, (await BackUpAsync("a.backup", "--directory", settings.Path)).Code);
+    }
+
+    [SkippableFact]
+    public async Task A_node_with_a_low_disk_can_be_backed_up_to_another_one()
+    {
+        Needs.Linux("/dev/shm");
+        using TempDirectory settings = SetUpNode("/dev/shm", reserveBytes: new DriveInfo(_folder.Path).TotalSize);
+        Serve(300_000);
+
+        Assert.Equal(0, (await BackUpAsync("a.backup", "--directory", settings.Path)).Code);
     }
 
     [SkippableFact]
@@ -229,6 +265,18 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
     private Task<CliRun> BackUpAsync(string file, params string[] options) =>
         CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);
+
+    // Returns a folder with the settings of the node a.
+    private TempDirectory SetUpNode(string dataPath, long reserveBytes)
+    {
+        ClusterStatus healthy = FakeCluster.Healthy();
+        NodeStatus local = healthy.Nodes[0] with { ReserveBytes = reserveBytes };
+        _server.Store.Status = () => healthy with { Nodes = [local, .. healthy.Nodes.Skip(1)] };
+        var folder = new TempDirectory();
+        SettingsText settings = new SettingsText("{}").With("Node:Name", "a").With("Data:Path", dataPath);
+        File.WriteAllText(folder["diststore.json"], settings.Text);
+        return folder;
+    }
 
     private string[] Files() =>
         [

@@ -242,7 +242,8 @@ internal sealed class StatusReporter(
             ping.Details.Url,
             ping.Details.Version,
             ping.Details.WhoHas,
-            ping.Details.Limits
+            ping.Details.Limits,
+            ping.Disk.ReserveBytes
         );
     }
 

@@ -166,7 +166,8 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
             node.Epoch,
             node.Url,
             node.Version,
-            node.WhoHas?.ToString().ToLowerInvariant()
+            node.WhoHas?.ToString().ToLowerInvariant(),
+            node.ReserveBytes
         );
 
     private static byte[] ReadOpenApi()

@@ -101,7 +101,8 @@ internal sealed record NodeBody(
     long Epoch,
     string? Url,
     string? Version,
-    string? WhoHas
+    string? WhoHas,
+    long ReserveBytes
 );
 
 internal sealed record StatsResponse(string Node, IEnumerable<ProcessBody> Processes);
