@@ -35,6 +35,7 @@ internal static class CommandLine
         ("backup", static shared => new BackupCommand(shared)),
         ("restore", static shared => new RestoreCommand(shared)),
         ("forget", static shared => new ForgetCommand(shared)),
+        ("release-permit", static shared => new ReleasePermitCommand(shared)),
         ("voters", static shared => new VotersCommand(shared)),
         ("completion", static shared => new CompletionCommand(shared)),
     ];

@@ -137,6 +137,59 @@ public sealed class RestartPermitTests
                 .WaitAsync(Eventually.Timeout);
     }
 
+    [Fact]
+    public async Task A_permit_that_is_kept_is_reported_until_its_release()
+    {
+        var monitor = new RestartPermitMonitor(_voter.Metadata, _time);
+        await TakeAsync("b");
+
+        string warning = Assert.Single(await WarningsAfterAsync(monitor, seconds: 60));
+        Assert.EndsWith("run 'diststore release-permit b'", warning, StringComparison.Ordinal);
+
+        await PermitOf("b").ReleaseAsync();
+        Assert.Empty(await WarningsAfterAsync(monitor, seconds: 0));
+        Assert.Empty(await WarningsAfterAsync(monitor, seconds: 60));
+    }
+
+    [Fact]
+    public async Task A_rolling_restart_is_not_reported()
+    {
+        var monitor = new RestartPermitMonitor(_voter.Metadata, _time);
+        foreach (string node in (string[])["a", "b", "b", "c"])
+        {
+            await TakeAsync(node);
+            Assert.Empty(await WarningsAfterAsync(monitor, seconds: 59));
+            await PermitOf(node).ReleaseAsync();
+        }
+    }
+
+    [Fact]
+    public async Task An_operator_releases_the_permit_of_the_named_node_and_of_no_other()
+    {
+        await using VoterGroup voters = await VoterGroup.StartAsync();
+        SiloSettings holder = voters.SettingsOf(1);
+        await OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.RestartPermit, "take"), holder);
+
+        var refused = await Assert.ThrowsAsync<ConfigurationException>(() => ReleaseAsync("node-2"));
+        Assert.Contains("node-1 has the restart permit", refused.Message, StringComparison.Ordinal);
+        Assert.Equal("node-1", await HolderAsync(voters.Register()));
+
+        await ReleaseAsync("node-1");
+        Assert.Equal("", await HolderAsync(voters.Register()));
+        await ReleaseAsync("node-1"); // a repeat is harmless
+
+        Task<string> ReleaseAsync(string node) =>
+            OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.ReleasePermit, node), voters.SettingsOf(0));
+    }
+
+    private async Task<IReadOnlyList<string>> WarningsAfterAsync(RestartPermitMonitor monitor, int seconds)
+    {
+        await _voter.Metadata.GetAsync();
+        _time.AdvanceSeconds(seconds);
+        await _voter.Metadata.GetAsync();
+        return monitor.Warnings;
+    }
+
     private static async Task<string> HolderAsync(MetadataClient metadata) =>
         Encoding.UTF8.GetString((await metadata.GetAsync()).Get(DocumentKind.RestartPermit).Content);
 

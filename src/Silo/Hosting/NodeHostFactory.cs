@@ -130,6 +130,7 @@ internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration conf
         {
             Configuration = clustering.Configuration,
             Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],
+            ClusterWarnings = () => clustering.Warnings,
             Voters = () => clustering.Voters,
             VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,

@@ -26,6 +26,9 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
     /// <summary>The reason why this process' voter has not counted since its start, or null. Thread-safe.</summary>
     public virtual string? VoterProblem => null;
 
+    /// <summary>The problems that the cluster metadata shows. Thread-safe.</summary>
+    public virtual IReadOnlyList<string> Warnings => [];
+
     public abstract ConfigurationStore Configuration { get; }
 
     /// <summary>The nodes that are down, and the names of the voters.</summary>

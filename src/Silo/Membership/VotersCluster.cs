@@ -15,6 +15,10 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, I
         new Roster(() => voter.Report.Own ?? $"{settings.Voter.Endpoint}", settings.Masters.Eligible)
     )
 {
+    private readonly RestartPermitMonitor _permit = new(voter.Metadata, TimeProvider.System);
+
+    public override IReadOnlyList<string> Warnings => _permit.Warnings;
+
     public override VotersConfiguration Configuration { get; } =
         new(voter.Metadata, voter.AskFoundersAsync, settings, loggers.CreateLogger<ConfigurationStore>());
 

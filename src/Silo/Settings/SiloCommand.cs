@@ -54,6 +54,9 @@ internal enum OfflineAction
 
     /// <summary>Takes or releases the permit for a planned restart.</summary>
     RestartPermit,
+
+    /// <summary>Releases the restart permit of the named node.</summary>
+    ReleasePermit,
 }
 
 /// <summary>An operation that the process runs instead of its nodes.</summary>
@@ -103,6 +106,7 @@ internal sealed class SiloCommand : DaemonCommand
                 "REQUEST",
                 "Let one node restart at a time: take (waits for the others) or release."
             ),
+            [OfflineAction.ReleasePermit] = AddOption("--release-permit", "NODE", "Release that node's restart permit."),
         };
         _dryRunOption = AddFlag(
             "--dry-run",

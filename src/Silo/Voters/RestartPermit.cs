@@ -23,6 +23,9 @@ internal sealed class RestartPermit(string node, MetadataClient metadata, IVoter
     // Allows for the restart of a cluster's only voter.
     private static readonly TimeSpan VotersTimeout = TimeSpan.FromMinutes(2);
 
+    /// <summary>Returns the name of the node that has the permit, or an empty text.</summary>
+    public static string HolderOf(MetadataDocument permit) => Encoding.UTF8.GetString(permit.Content);
+
     /// <summary>Waits for the permit, and then until the voters can spare this node.</summary>
     /// <param name="ownVoter">The voter id of the node's process; null if it is unknown.</param>
     /// <param name="report">Gets sentences for the operator.</param>
@@ -59,8 +62,6 @@ internal sealed class RestartPermit(string node, MetadataClient metadata, IVoter
             return HolderOf(permit) != node || await TryReplaceAsync(permit, holder: "");
         });
 
-    private static string HolderOf(MetadataDocument permit) => Encoding.UTF8.GetString(permit.Content);
-
     private Task WaitInQueueAsync(Action<string> report)
     {
         Guid seenTag = Guid.Empty;
@@ -81,7 +82,10 @@ internal sealed class RestartPermit(string node, MetadataClient metadata, IVoter
             {
                 seenTag = permit.Tag;
                 seenAt = time.GetTimestamp();
-                report($"Waiting for the restart of {holder}, for at most {TakeoverTime.TotalMinutes} minutes.");
+                report(
+                    $"Waiting for the restart of {holder}, for at most {TakeoverTime.TotalMinutes} minutes. "
+                        + $"If it is not restarting, run 'diststore release-permit {holder}'."
+                );
             }
 
             return time.GetElapsedTime(seenAt) >= TakeoverTime && await TryReplaceAsync(permit, node);

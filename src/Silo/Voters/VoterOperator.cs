@@ -147,6 +147,23 @@ public sealed class VoterOperator : IDisposable
             return "released";
         });
 
+    /// <summary>Releases the restart permit of any node, and returns a sentence for the operator.</summary>
+    /// <exception cref="ConfigurationException">Another node has the permit, or the voters do not answer.</exception>
+    public Task<string> ReleaseRestartPermitOfAsync(string node) =>
+        ExplainFailureAsync(async () =>
+        {
+            MetadataClient metadata = CreateMetadataClient();
+            MetadataValue value = await metadata.GetAsync();
+            string holder = RestartPermit.HolderOf(value.Get(DocumentKind.RestartPermit));
+            if (holder.Length > 0 && holder != node)
+            {
+                throw new ConfigurationException($"Nothing was changed: {holder} has the restart permit, not {node}.");
+            }
+
+            await new RestartPermit(node, metadata, _connections, TimeProvider.System).ReleaseAsync();
+            return $"{node} no longer has the restart permit. The nodes learn that within 10 seconds.";
+        });
+
     /// <inheritdoc/>
     public void Dispose()
     {

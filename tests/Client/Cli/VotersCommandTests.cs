@@ -26,4 +26,12 @@ public sealed class VotersCommandTests
             (refused.Code, refused.Error)
         );
     }
+
+    [SkippableFact]
+    public async Task The_release_of_a_permit_goes_to_the_daemon()
+    {
+        using var daemon = new FakeDaemon();
+        Assert.Equal(0, (await daemon.Around().RunAsync("release-permit", "b")).Code);
+        Assert.Equal(["--release-permit b"], daemon.Asked);
+    }
 }

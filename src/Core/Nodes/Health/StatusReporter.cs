@@ -104,6 +104,7 @@ internal sealed class StatusReporter(
             .. downExceptMasters.Select(node => DownWarning(node, voters)),
             .. silentVoters.Select(static voter => $"{voter}: this voter does not answer"),
             .. votersWithoutNode.Select(static voter => $"{voter}: it votes, but its node has not joined; see its log"),
+            .. context.Services.ClusterWarnings(),
         ];
         return new ClusterStatus(masters, nodes, Name, observer.LatestAvailability, warnings, voters, down);
     }
