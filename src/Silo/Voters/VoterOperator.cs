@@ -97,7 +97,7 @@ public sealed class VoterOperator : IDisposable
             }
 
             return $"{node} is forgotten. The nodes learn that within 10 seconds. "
-                + "If it was a voter, replace it with 'diststore voters'.";
+                + "If it was a voter, let a new machine join at its address, or use 'diststore voters replace'.";
         });
 
     /// <summary>Changes the configuration without any access token, and returns a sentence for the operator.</summary>

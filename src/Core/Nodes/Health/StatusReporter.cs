@@ -250,8 +250,12 @@ internal sealed class StatusReporter(
 
     private static string DownWarning(DownNode node, VoterStatus[] voters)
     {
+        // A new machine at a voter's address takes its place by itself.
+        const string ForVoter =
+            "run 'diststore join' on a new machine with its name and address "
+            + "(another address also needs 'diststore voters replace')";
         bool isVoter = voters.Any(voter => voter.Name == node.Name);
-        string advice = isVoter ? "replace it as a voter" : $"run 'diststore forget {node.Name}'";
+        string advice = isVoter ? ForVoter : $"run 'diststore forget {node.Name}'";
         return $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; "
             + $"start it, read its log if it runs already, or {advice}";
     }
