@@ -159,7 +159,12 @@ internal sealed class BackupCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private async Task<long> DownloadAsync(DiststoreClient client, Stream to, NodeReserve? reserve, CancellationToken cancellationToken)
+    private async Task<long> DownloadAsync(
+        DiststoreClient client,
+        Stream to,
+        NodeReserve? reserve,
+        CancellationToken cancellationToken
+    )
     {
         using var progress = new ProgressLine(Terminal);
         return await new BackupDownload(client, progress.ReportBytes, reserve).RunAsync(to, cancellationToken);

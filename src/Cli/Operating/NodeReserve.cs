@@ -14,7 +14,7 @@ internal sealed class NodeReserve(string node, DriveInfo data, DriveInfo target,
     // If a backup ended just above the reserve, the node's next writes would reach it.
     private const int ReservesKept = 2;
 
-    /// <summary>Asks the cluster for the node's reserve. Returns null if the backup cannot affect a live node.</summary>
+    /// <summary>Asks the cluster for the reserve. Returns null if the backup cannot affect a live node.</summary>
     /// <param name="client">The cluster.</param>
     /// <param name="settings">The settings of this machine, if it has any.</param>
     /// <param name="target">The file system of the backup.</param>

@@ -23,7 +23,7 @@ public sealed record NodeServices
     /// </summary>
     public Func<IReadOnlyList<string>> Warnings { get; init; } = static () => [];
 
-    /// <summary>Returns the problems that every node knows, so that a status must name them once. Thread-safe.</summary>
+    /// <summary>Returns the problems that every node knows. A status names them once. Thread-safe.</summary>
     public Func<IReadOnlyList<string>> ClusterWarnings { get; init; } = static () => [];
 
     /// <summary>The cluster's configuration. If null, <see cref="NodeSettings"/> has its settings.</summary>

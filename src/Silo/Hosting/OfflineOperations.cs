@@ -32,7 +32,9 @@ internal static class OfflineOperations
             OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
             OfflineAction.AddAdmin => await AddAdminAsync(request.Argument, settings),
             OfflineAction.RestartPermit => await ChangeRestartPermitAsync(request.Argument, settings),
-            OfflineAction.ReleasePermit => await AskVotersAsync(settings, voters => voters.ReleaseRestartPermitOfAsync(request.Argument)),
+            OfflineAction.ReleasePermit => await AskVotersAsync(settings, voters =>
+                voters.ReleaseRestartPermitOfAsync(request.Argument)
+            ),
             OfflineAction.Empty => DeleteStore(settings, request.IsDryRun),
             _ => RestoreCluster(request, settings),
         };

@@ -106,7 +106,11 @@ internal sealed class SiloCommand : DaemonCommand
                 "REQUEST",
                 "Let one node restart at a time: take (waits for the others) or release."
             ),
-            [OfflineAction.ReleasePermit] = AddOption("--release-permit", "NODE", "Release that node's restart permit."),
+            [OfflineAction.ReleasePermit] = AddOption(
+                "--release-permit",
+                "NODE",
+                "Release that node's restart permit."
+            ),
         };
         _dryRunOption = AddFlag(
             "--dry-run",

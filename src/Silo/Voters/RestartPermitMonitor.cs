@@ -2,7 +2,7 @@ using Diststore.Core.Paxos;
 
 namespace Diststore.Silo.Voters;
 
-/// <summary>Notices a node that keeps the <see cref="RestartPermit"/>, and so holds up the others. Thread-safe.</summary>
+/// <summary>Notices a node that keeps the <see cref="RestartPermit"/> for long. Thread-safe.</summary>
 internal sealed class RestartPermitMonitor
 {
     // An ordinary restart is over by then, and causes no warning.

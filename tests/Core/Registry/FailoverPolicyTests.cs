@@ -365,7 +365,11 @@ public sealed class FailoverPolicyTests
                     [
                         Ping(A),
                         Pulling(B, 1, fully: true),
-                        Holding(C) with { Disk = new(Space: DiskSpace.Low), Details = new(LiveBytes: 1000) },
+                        Holding(C) with
+                        {
+                            Disk = new(Space: DiskSpace.Low),
+                            Details = new(LiveBytes: 1000),
+                        },
                     ],
                 ],
                 null

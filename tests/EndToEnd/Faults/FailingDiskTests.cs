@@ -50,6 +50,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         disk.Resize("20m");
         var clock = Stopwatch.StartNew();
         await UntilNewKeyGetsAsync(507);
+        await cluster[1].WaitForLogAsync("Stepped down, because the disk is nearly full");
         await UntilNewKeyGetsAsync(201);
         output.WriteLine($"writes resumed after {clock.Elapsed.TotalSeconds:0.0} s");
 
@@ -63,7 +64,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
                     Answer answer = await http.PutAsync($"{Guid.NewGuid():N}", "1");
                     return answer.Status == status ? null : $"{answer}";
                 },
-                2 * Deadline,
+                Deadline,
                 cluster.Tails
             );
     }

@@ -141,8 +141,10 @@ public sealed class LowDiskTests(ITestOutputHelper output)
     {
         _cluster = new SimCluster(seed: 1, options with { Registries = 1 });
         _cluster.RunFor(Settling);
-        _cluster.Call(_cluster.Nodes[0], static node => node.WriteAsync(new Write("data", new byte[5 * Reserve])));
+        _cluster.Call(_cluster.Nodes[0], static node => node.WriteAsync(new Write("elects the masters", [1])));
         _cluster.RunFor(Settling);
+        _cluster.Call(_cluster.Nodes[0], static node => node.WriteAsync(new Write("data", new byte[5 * Reserve])));
+        _cluster.RunFor(Second);
         _cluster.RequireTwoMasters();
         _primary = _cluster.Masters[0];
         _secondary = _cluster.Masters[1];
@@ -160,9 +162,8 @@ public sealed class LowDiskTests(ITestOutputHelper output)
     private void RequireWritesToResume()
     {
         TimeSpan lowAt = _cluster.Elapsed;
-        WriteNewKey(); // the secondary reports its disk in the reply to a batch
-        Assert.Equal(WriteOutcome.OverQuota, WriteNewKey());
-        while (WriteNewKey() != WriteOutcome.Created && _cluster.Elapsed - lowAt <= ResumeLimit)
+        Assert.Equal(WriteOutcome.OverQuota, WriteTwice());
+        while (WriteTwice() != WriteOutcome.Created && _cluster.Elapsed - lowAt <= ResumeLimit)
         {
             _cluster.RunFor(Second);
         }
@@ -180,6 +181,13 @@ public sealed class LowDiskTests(ITestOutputHelper output)
         MasterView before = _cluster.RequireTwoMasters();
         _cluster.RunFor(duration);
         Assert.Equal(before, _cluster.Storage.View);
+    }
+
+    // The first write can succeed despite a low secondary, which reports its disk only in the reply to a batch.
+    private WriteOutcome WriteTwice()
+    {
+        WriteNewKey();
+        return WriteNewKey();
     }
 
     private WriteOutcome WriteNewKey()

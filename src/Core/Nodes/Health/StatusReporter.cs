@@ -164,7 +164,14 @@ internal sealed class StatusReporter(
         )
         {
             IsWarmPrimary = roleManager.Primary?.Age >= context.Settings.Timeouts.WarmUp,
-            Disk = new DiskReport(hasWritten, isInGracePeriod, context.Disk.LastFsync, store.RecentSpace, needs.FileBytes, needs.ReserveBytes),
+            Disk = new DiskReport(
+                hasWritten,
+                isInGracePeriod,
+                context.Disk.LastFsync,
+                store.RecentSpace,
+                needs.FileBytes,
+                needs.ReserveBytes
+            ),
             Details = new NodeDetails(
                 context.Settings.Url,
                 context.Settings.Version,
