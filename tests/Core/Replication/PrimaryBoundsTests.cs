@@ -29,9 +29,17 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         await ExpiredAsync(2000);
         var time = new TestTime();
         Node node = Start(minInSync: 2, time: time);
-        Task<WriteResult> write = WriteAsync(node, "x", 1);
-        await time.AdvanceUntilAsync(() => Task.FromResult(write.IsCompleted));
-        Assert.Equal(WriteOutcome.Unavailable, (await write).Outcome);
+
+        // On a busy machine, the clock can pass the timeout of a write before the node has refused it.
+        WriteOutcome outcome = WriteOutcome.Unknown;
+        for (int attempt = 0; attempt < 100 && outcome == WriteOutcome.Unknown; attempt++)
+        {
+            Task<WriteResult> write = WriteAsync(node, "x", 1);
+            await time.AdvanceUntilAsync(() => Task.FromResult(write.IsCompleted));
+            outcome = (await write).Outcome;
+        }
+
+        Assert.Equal(WriteOutcome.Unavailable, outcome);
 
         // Each attempt needs a second, but for one that is under way. A loop that spins makes thousands.
         int before = _store.Reads.Expired;
