@@ -285,7 +285,14 @@ internal sealed partial class CallRunner(
         long delayMs = (long)delay.TotalMilliseconds;
         LogRetry(call.Operation, delayMs, attempts, Endpoints[addressIndex], elapsedMs, failure.Text);
         bool isTimeout = failure.IsTimeout || Failure.IsConnectTimeout(failure.Cause);
-        options.OnRetry?.Invoke(new RetryInfo { Elapsed = elapsed, Reason = failure.Text, IsTimeout = isTimeout });
+        options.OnRetry?.Invoke(
+            new RetryInfo
+            {
+                Elapsed = elapsed,
+                Reason = failure.Text,
+                IsTimeout = isTimeout,
+            }
+        );
     }
 
     // WaitAsync gets the cancellation token, so that a canceled call ends on the canceling thread. If Task.Delay got

@@ -33,8 +33,7 @@ internal static class Errors
             : OutOfMemory + "the data has reached Data:MaxBytes";
 
     /// <summary>Returns the error for an unexpected exception.</summary>
-    public static string Internal(Exception exception) =>
-        $"ERR internal error: {ExceptionText.SummaryOf(exception)}";
+    public static string Internal(Exception exception) => $"ERR internal error: {ExceptionText.SummaryOf(exception)}";
 
     /// <summary>Returns the text of a result's error; null for any other result.</summary>
     public static string? TextOf(CommandResult result) =>

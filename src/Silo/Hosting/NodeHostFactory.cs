@@ -23,7 +23,12 @@ using Orleans.Configuration;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>Builds the host of one node: its silo, its sockets and its HTTP API.</summary>
-internal sealed class NodeHostFactory(SiloSettings settings, IConfiguration configuration, ConsoleLog console, ILoggerFactory loggers)
+internal sealed class NodeHostFactory(
+    SiloSettings settings,
+    IConfiguration configuration,
+    ConsoleLog console,
+    ILoggerFactory loggers
+)
 {
     // The time limit of an orderly stop, in which the node finishes its HTTP requests, hands over its roles, and leaves
     // the membership.

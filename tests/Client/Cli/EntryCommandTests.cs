@@ -273,7 +273,12 @@ public sealed class EntryCommandTests : IAsyncLifetime
         using var terminal = new Terminal(Stream.Null, Stream.Null, TextWriter.Null, error);
         var notice = new RetryNotice(terminal, ["a"]);
         TimeSpan elapsed = TimeSpan.FromSeconds(2);
-        var timeout = new Client.RetryInfo { Elapsed = elapsed, Reason = "timed out", IsTimeout = true };
+        var timeout = new Client.RetryInfo
+        {
+            Elapsed = elapsed,
+            Reason = "timed out",
+            IsTimeout = true,
+        };
 
         notice.OnRetry(timeout);
         notice.OnRetry(timeout);
