@@ -1,4 +1,7 @@
+using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
 using Diststore.Core.Model.Configuration;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
@@ -7,19 +10,26 @@ using Diststore.Storage.Files;
 namespace Diststore.Silo.Configuration;
 
 /// <summary>The configuration on the disk of this process. One writer at a time.</summary>
-internal sealed record ConfigurationFile(string Folder)
+internal sealed partial record ConfigurationFile(string Folder)
 {
-    private string FilePath => Path.Combine(Folder, DataDirectory.ConfigurationName);
+    private const string OriginMember = "origin";
+
+    public string FilePath => Path.Combine(Folder, DataDirectory.ConfigurationName);
+
+    /// <summary>The last copy that did not count, because it was not saved in the node's present cluster.</summary>
+    public string SetAsidePath => Path.Combine(Folder, DataDirectory.SetAsideConfigurationName);
 
     /// <summary>Returns null if there is no file.</summary>
     /// <exception cref="ConfigurationException">The file is damaged, or cannot be read.</exception>
-    public ClusterConfiguration? Read()
+    public SavedConfiguration? Read()
     {
         try
         {
-            ClusterConfiguration saved = ConfigurationRules.FromJson(File.ReadAllBytes(FilePath));
-            ConfigurationRules.Check(saved);
-            return saved;
+            byte[] json = File.ReadAllBytes(FilePath);
+            ClusterConfiguration configuration = ConfigurationRules.FromJson(json);
+            ConfigurationRules.Check(configuration);
+            CopyOrigin? origin = JsonSerializer.Deserialize(json, Json.Default.FurtherMembers)?.Origin;
+            return new SavedConfiguration(configuration, origin ?? CopyOrigin.Unknown);
         }
         catch (Exception exception) when (exception is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -37,21 +47,39 @@ internal sealed record ConfigurationFile(string Folder)
 
     /// <summary>Replaces the file atomically.</summary>
     /// <exception cref="ConfigurationException">The file cannot be written.</exception>
-    public void Save(ClusterConfiguration configuration)
+    public void Save(SavedConfiguration saved)
     {
         // A trial with the defaults leaves no file. That file would overrule the settings of a later cluster.
-        if (configuration is { Tokens: [], Revoked: [], Settings.Count: 0 } && !File.Exists(FilePath))
+        if (saved.Configuration is { Tokens: [], Revoked: [], Settings.Count: 0 } && !File.Exists(FilePath))
         {
             return;
         }
 
+        Write(FilePath, saved);
+    }
+
+    /// <summary>Replaces the file at <see cref="SetAsidePath"/> atomically.</summary>
+    /// <exception cref="ConfigurationException">The file cannot be written.</exception>
+    public void SetAside(SavedConfiguration saved) => Write(SetAsidePath, saved);
+
+    private void Write(string path, SavedConfiguration saved)
+    {
+        JsonNode json = JsonNode.Parse(saved.Configuration.ToJson())!;
+        json[OriginMember] = JsonSerializer.SerializeToNode(saved.Origin, Json.Default.CopyOrigin);
         try
         {
-            DurableFiles.WriteAtomically($"{FilePath}.new", FilePath, configuration.ToJson());
+            DurableFiles.WriteAtomically($"{FilePath}.new", path, Encoding.UTF8.GetBytes(json.ToJsonString()));
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
-            throw new ConfigurationException($"{FilePath} cannot be written: {exception.Message}");
+            throw new ConfigurationException($"{path} cannot be written: {exception.Message}");
         }
     }
+
+    // The file has these beside the members of the configuration, so that an earlier release can read it too.
+    private sealed record FurtherMembers([property: JsonPropertyName(OriginMember)] CopyOrigin? Origin = null);
+
+    [JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+    [JsonSerializable(typeof(FurtherMembers))]
+    private sealed partial class Json : JsonSerializerContext;
 }

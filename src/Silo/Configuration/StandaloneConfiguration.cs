@@ -10,12 +10,16 @@ internal sealed class StandaloneConfiguration(SiloSettings settings) : Configura
 {
     // Runs one change at a time, so a hanging disk blocks only one thread.
     private readonly TaskFactory _changes = new(new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
+    private volatile CopyOrigin _origin = CopyOrigin.Unknown; // set by the first load
 
-    /// <summary>Changes the file, and returns its new content. The caller must hold the data directory.</summary>
-    public static ClusterConfiguration ChangeFile(ConfigurationFile file, ConfigurationChange change)
+    /// <summary>
+    /// Changes the file, marks it as standalone, and returns its new content. The caller must hold the data directory.
+    /// </summary>
+    public static SavedConfiguration ChangeFile(ConfigurationFile file, ConfigurationChange change)
     {
-        ClusterConfiguration saved = file.Read() ?? Founding.NextGeneration(ClusterConfiguration.Empty);
-        ClusterConfiguration next = saved.Apply(change);
+        SavedConfiguration saved =
+            file.Read() ?? new(Founding.NextGeneration(ClusterConfiguration.Empty), CopyOrigin.Unknown);
+        var next = new SavedConfiguration(saved.Configuration.Apply(change), saved.Origin with { IsStandalone = true });
         if (next != saved)
         {
             file.Save(next);
@@ -31,7 +35,9 @@ internal sealed class StandaloneConfiguration(SiloSettings settings) : Configura
         {
             try
             {
-                Copy.Adopt(ChangeFile(settings.ConfigurationFile, settings.Local));
+                SavedConfiguration saved = ChangeFile(settings.ConfigurationFile, settings.Local);
+                _origin = saved.Origin;
+                Copy.Adopt(saved.Configuration);
             }
             catch (ConfigurationException exception)
             {
@@ -50,7 +56,7 @@ internal sealed class StandaloneConfiguration(SiloSettings settings) : Configura
         _changes.StartNew(() =>
         {
             ClusterConfiguration next = change(Current);
-            settings.ConfigurationFile.Save(next);
+            settings.ConfigurationFile.Save(new SavedConfiguration(next, _origin));
             Copy.Adopt(next);
             return next;
         });

@@ -1,5 +1,6 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
@@ -22,11 +23,15 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
     private readonly MetadataClient _metadata;
     private readonly Func<Task<FoundingOffer[]>> _askFounders;
     private readonly ConfigurationFile _file;
+    private readonly CopyOrigin _origin;
+    private readonly string[] _otherFounders;
+    private readonly EventRecorder _events;
     private readonly ILogger _logger;
     private readonly SingleFlight<string?> _fetches;
     private readonly SingleFlight<bool> _saves;
     private volatile MetadataDocument? _adopted;
-    private volatile ClusterConfiguration? _saved; // the content of the file, as far as it is known
+    private volatile SavedConfiguration? _saved; // the content of the file, as far as it is known
+    private volatile SavedConfiguration? _foreign; // must be set aside before the file is replaced
     private volatile bool _isFetching;
     private volatile string? _fetchProblem;
     private volatile string? _saveProblem;
@@ -34,11 +39,13 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
     /// <param name="metadata">The client through which this process reads the cluster metadata.</param>
     /// <param name="askFounders">Returns the offers of all nodes of <c>Cluster:Join</c>, or throws.</param>
     /// <param name="settings">The settings of this process.</param>
+    /// <param name="events">Records what becomes of this node's copy.</param>
     /// <param name="logger">The log.</param>
     public VotersConfiguration(
         MetadataClient metadata,
         Func<Task<FoundingOffer[]>> askFounders,
         SiloSettings settings,
+        EventRecorder events,
         ILogger logger
     )
         : base(settings.Configuration)
@@ -46,6 +53,9 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         _metadata = metadata;
         _askFounders = askFounders;
         _file = settings.ConfigurationFile;
+        _origin = new CopyOrigin([.. settings.Voter.JoinAddresses]);
+        _otherFounders = [.. _origin.Join.Except([$"{settings.Voter.Endpoint}"])];
+        _events = events;
         _logger = logger;
         _fetches = new SingleFlight<string?>(FetchAsync);
         _saves = new SingleFlight<bool>(() => Task.Run(TrySave));
@@ -136,8 +146,27 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         Func<ClusterConfiguration, ClusterConfiguration> change
     )
     {
-        MetadataDocument stored = await ReplaceAsync(_metadata, async former => change(await RepairAsync(former)));
+        string[]? writtenBack = null; // the effects of this node's copy in the last attempt
+        MetadataDocument stored = await ReplaceAsync(_metadata, async former =>
+        {
+            former ??= Founding.Decide(await _askFounders());
+            ClusterConfiguration repaired = FindOwn(former) is { } own ? Founding.Reconcile(former, own) : former;
+            writtenBack = repaired == former ? null : ConfigurationRules.Describe(new(), former, repaired);
+            return change(repaired);
+        });
         ClusterConfiguration next = ConfigurationRules.FromJson(stored.Content);
+        if (writtenBack is not null)
+        {
+            string changes = string.Join("; ", writtenBack.DefaultIfEmpty("only its version was newer"));
+            LogProblem($"The voters had lost changes of the configuration, which this node wrote back: {changes}");
+            _events.ConfigurationWrittenBack(changes);
+        }
+
+        if (FindOwn(next) is null && _saved is { } saved && !saved.Configuration.HasSameContent(next))
+        {
+            _foreign = saved;
+        }
+
         Copy.Adopt(next);
         _adopted = stored;
         bool isAdopted = Current.Version.Includes(next.Version);
@@ -152,16 +181,15 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         await SaveAsync();
     }
 
-    private async Task<ClusterConfiguration> RepairAsync(ClusterConfiguration? stored)
+    // Returns the copy that this node has used in this cluster, if any.
+    private ClusterConfiguration? FindOwn(ClusterConfiguration stored)
     {
-        if (stored is null)
+        if (Copy.FirstRead.IsCompleted)
         {
-            return Founding.Decide(await _askFounders());
+            return Current;
         }
 
-        bool isMember = Copy.FirstRead.IsCompleted;
-        ClusterConfiguration? own = isMember ? Current : _saved;
-        return own is null ? stored : Founding.Reconcile(stored, own, isMember);
+        return _saved is { } saved && Founding.IsOfCluster(saved, stored, _otherFounders) ? saved.Configuration : null;
     }
 
     private void OnMetadataRead(MetadataValue value)
@@ -210,10 +238,16 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         ClusterConfiguration current = Current;
         try
         {
-            if (current.Version != default && current.Version != _saved?.Version)
+            if (_foreign is { } foreign)
             {
-                _file.Save(current);
-                _saved = current;
+                SetAside(foreign);
+            }
+
+            if (current.Version != default && !IsSaved(current))
+            {
+                var next = new SavedConfiguration(current, _origin);
+                _file.Save(next);
+                _saved = next;
             }
 
             _saveProblem = null;
@@ -224,6 +258,21 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
             _saveProblem = exception.Message;
             return false;
         }
+    }
+
+    private bool IsSaved(ClusterConfiguration current) =>
+        _saved is { Origin.IsStandalone: false } saved
+        && saved.Configuration.Version == current.Version
+        && saved.Origin.Join.SequenceEqual(_origin.Join);
+
+    private void SetAside(SavedConfiguration foreign)
+    {
+        _file.SetAside(foreign);
+        _foreign = null;
+        string origin = foreign.Origin.IsStandalone ? "without Cluster:Join" : "in another cluster";
+        string detail = $"it was saved {origin}, and is now in {_file.SetAsidePath}";
+        LogProblem($"The cluster's configuration replaces the one of this node: {detail}");
+        _events.ConfigurationSetAside(detail);
     }
 
     [LoggerMessage(3300, LogLevel.Warning, "Waiting for the cluster's configuration: {Reason}")]

@@ -40,7 +40,7 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
     /// </summary>
     /// <param name="settings">The settings.</param>
     /// <param name="loggers">The logs of the voter.</param>
-    /// <param name="events">Records connections that the voter refuses; optional.</param>
+    /// <param name="events">Records the events of the voter and of the configuration; optional.</param>
     /// <exception cref="ConfigurationException">The voter's port or folder cannot be used.</exception>
     public static async Task<Clustering> OpenAsync(
         SiloSettings settings,

@@ -9,7 +9,7 @@ using Diststore.Silo.Voters;
 namespace Diststore.Silo.Membership;
 
 /// <summary>A cluster of several processes. The processes that Cluster:Join lists are the voters.</summary>
-internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, ILoggerFactory loggers)
+internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, ILoggerFactory loggers, EventRecorder events)
     : Clustering(
         voter.Metadata,
         new Roster(() => voter.Report.Own ?? $"{settings.Voter.Endpoint}", settings.Masters.Eligible)
@@ -20,7 +20,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, I
     public override IReadOnlyList<string> Warnings => _permit.Warnings;
 
     public override VotersConfiguration Configuration { get; } =
-        new(voter.Metadata, voter.AskFoundersAsync, settings, loggers.CreateLogger<ConfigurationStore>());
+        new(voter.Metadata, voter.AskFoundersAsync, settings, events, loggers.CreateLogger<ConfigurationStore>());
 
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 
@@ -35,7 +35,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, I
     )
     {
         VoterProcess process = await VoterProcess.StartAsync(settings.Voter, settings, loggers, events);
-        return new VotersCluster(process, settings, loggers);
+        return new VotersCluster(process, settings, loggers, events ?? EventRecorder.None);
     }
 
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)

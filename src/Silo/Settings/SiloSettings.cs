@@ -88,7 +88,12 @@ internal sealed record SiloSettings : CommonSettings
         new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys)
         {
             Timeouts = new VoterTimeouts(Masters.ReplyTimeout.Value),
-            ReadOffer = () => new FoundingOffer(Node.Name, RequiresTokens, Local, ConfigurationFile.Read()),
+            ReadOffer = () =>
+            {
+                SavedConfiguration? saved = ConfigurationFile.Read();
+                string file = ConfigurationFile.FilePath;
+                return new FoundingOffer(Node.Name, RequiresTokens, Local, saved?.Configuration, saved?.Origin, file);
+            },
         };
 
     /// <summary>A warning if no cluster key protects the ports between the nodes, or <see langword="null"/>.</summary>

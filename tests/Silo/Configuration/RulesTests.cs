@@ -62,30 +62,6 @@ public sealed class RulesTests
         AssertRefused("was revoked", () => Founded.Apply(Revoke("old")).Apply(Create("old")));
 
     [Fact]
-    public void A_surviving_copy_overrules_a_second_founding_unless_it_belongs_to_another_cluster()
-    {
-        ClusterConfiguration saved = Founded.Apply(Revoke("old")).Apply(Create("shop"));
-        ClusterConfiguration again = FoundWith("admin", "old");
-        ClusterConfiguration repaired = Founding.Reconcile(again, saved, isMember: false);
-        Assert.Equal(["admin", "shop"], repaired.Names());
-        Assert.True(repaired.Version.IsNewerThan(again.Version));
-        Assert.Same(repaired, Founding.Reconcile(repaired, saved, isMember: true));
-
-        ClusterConfiguration changed = again with
-        {
-            Version = again.Version with { Number = saved.Version.Number + 1 },
-        };
-        Assert.Equal(["admin"], Founding.Reconcile(changed, saved, isMember: false).Names());
-
-        ClusterConfiguration other = FoundWith("other");
-        Assert.Same(other, Founding.Reconcile(other, saved, isMember: false));
-        Assert.Same(other, Founding.Reconcile(other, saved with { Tokens = [] }, isMember: true));
-
-        static ClusterConfiguration FoundWith(params string[] names) =>
-            Founding.Decide([new FoundingOffer("a", RequiresTokens: true, FileWith(names), Saved: null)]);
-    }
-
-    [Fact]
     public void A_change_after_a_restore_is_newer_than_the_changes_that_were_lost()
     {
         long yesterday = DateTimeOffset.UtcNow.AddDays(-1).ToUnixTimeMilliseconds();

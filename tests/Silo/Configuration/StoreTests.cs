@@ -1,7 +1,9 @@
 using System.Collections.Concurrent;
 using System.Net;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
@@ -26,6 +28,7 @@ public sealed class StoreTests : IAsyncLifetime
     private readonly TempDirectory _folder = new(inMemory: true);
     private readonly int[] _ports = Ports.Free(3, [IPAddress.Loopback]);
     private readonly List<Process> _running = [];
+    private readonly ConcurrentQueue<EventDraft> _events = [];
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -133,6 +136,95 @@ public sealed class StoreTests : IAsyncLifetime
         }
     }
 
+    [Theory]
+    [InlineData("a trial")]
+    [InlineData("a member that has run alone")]
+    [InlineData("a staging cluster")]
+    public async Task A_joining_node_changes_nothing_although_it_has_the_same_tokens_and_later_changes_of(string past)
+    {
+        Process voter = await StartOneAsync(0, Both, join: [0]);
+        ClusterConfiguration production = await voter.ChangeAsync(Create("shop") with { Settings = Quota("1 GiB") });
+        if (past == "a member that has run alone")
+        {
+            await StopAsync(await StartOneAsync(1, Both, join: [0]));
+        }
+
+        Process before = await StartOneAsync(1, Both, join: past == "a staging cluster" ? [1] : []);
+        await before.ChangeAsync(Revoke("old") with { Settings = Quota("1 KiB") });
+        await StopAsync(before);
+
+        await StopAsync(await StartOneAsync(1, Both, join: [0]));
+        Process joined = await StartOneAsync(1, Both, join: [0]);
+        await voter.LoadAsync();
+        Assert.Equal(production.ToJson(), voter.Copy.Current.ToJson());
+        Assert.Equal(production.ToJson(), joined.Copy.Current.ToJson());
+        EventDraft warning = Assert.Single(_events);
+        Assert.Equal(EventLevel.Warning, warning.Level);
+        Assert.EndsWith(_folder["1/configuration.set-aside.json"], warning.Detail);
+        Assert.Contains("1 KiB", await File.ReadAllTextAsync(_folder["1/configuration.set-aside.json"]));
+    }
+
+    [Fact]
+    public async Task One_node_grows_into_a_cluster_with_its_tokens_and_settings()
+    {
+        Process alone = (await StartAsync(Both))[0];
+        ClusterConfiguration before = await alone.ChangeAsync(Create("shop") with { Settings = Quota("1 GiB") });
+        await StopAllAsync();
+
+        Assert.All(await StartAsync(Both, Both, Both), node => Assert.True(node.Copy.Current.HasSameContent(before)));
+        await StopAllAsync();
+        Assert.False(alone.Settings.ConfigurationFile.Read()!.Origin.IsStandalone);
+        Assert.Empty(_events);
+    }
+
+    [Fact]
+    public async Task A_founding_waits_until_the_file_of_a_trial_is_moved_away()
+    {
+        await (await StartOneAsync(0, Both, join: [])).ChangeAsync(Create("shop"));
+        await StartOneAsync(1, Both, join: []);
+        await StopAllAsync();
+
+        Process[] nodes = await OpenAsync(Both, Both, Both);
+        string reason = await nodes[2].LoadAsync();
+        Assert.Contains($"{_folder["0/configuration.json"]} at node-0", reason);
+        Assert.Contains($"{_folder["1/configuration.json"]} at node-1", reason);
+
+        File.Delete(_folder["1/configuration.json"]);
+        Assert.Equal(Serves, await nodes[1].LoadAsync());
+        Assert.True(nodes[1].Copy.Accepts("shop"));
+    }
+
+    [Theory]
+    [InlineData("founds first")]
+    [InlineData("waits for the node")]
+    [InlineData("has run a trial")]
+    public async Task A_stopped_member_writes_its_copy_back_after_the_only_voter_has_lost_its_disk_and(string voterDoes)
+    {
+        Process voter = await StartOneAsync(0, Both, join: [0]);
+        ClusterConfiguration before = await voter.ChangeAsync(Revoke("old") with { Tokens = [Named("shop")] });
+        await StartOneAsync(1, Both, join: [0]);
+        await StopAllAsync();
+        Directory.Delete(voter.Settings.DataPath, recursive: true);
+        if (voterDoes == "has run a trial")
+        {
+            await StopAsync(await StartOneAsync(0, $"{Both} Data:MaxBytes=1", join: []));
+        }
+
+        voter = await OpenOneAsync(0, Both, join: [0]);
+        await JoinAsync(voter);
+        if (voterDoes != "waits for the node")
+        {
+            await voter.LoadAsync();
+        }
+
+        await StartOneAsync(1, Both, join: [0]);
+        await voter.LoadAsync();
+        Assert.True(voter.Copy.Current.HasSameContent(before));
+        EventDraft written = Assert.Single(_events);
+        Assert.StartsWith("node-1 wrote back", written.Text);
+        Assert.Contains("added the token shop", written.Detail);
+    }
+
     [Fact]
     public async Task Edited_files_have_no_effect_but_a_warning_with_the_command()
     {
@@ -211,10 +303,18 @@ public sealed class StoreTests : IAsyncLifetime
         {
             var metadata = new MetadataClient(voter, static () => [RecordingVoter.Address], TimeProvider.System);
             Task<FoundingOffer[]> offers = Task.FromResult<FoundingOffer[]>([settings.Voter.ReadOffer()]);
-            var store = new VotersConfiguration(metadata, () => offers, settings, NullLogger.Instance);
+            var store = new VotersConfiguration(metadata, () => offers, settings, EventRecorder.None, NullLogger.Instance);
             await store.LoadAsync(Assert.Fail, CancellationToken.None);
             return store;
         }
+    }
+
+    private static Dictionary<string, string> Quota(string size) => new() { ["Data:MaxBytes"] = size };
+
+    private static async Task JoinAsync(Process node)
+    {
+        using var timeout = new CancellationTokenSource(Eventually.Timeout);
+        await node.Clustering.JoinAsync(Guid.NewGuid(), static _ => { }, timeout.Token);
     }
 
     private SiloSettings SettingsOf(int number, string own)
@@ -235,21 +335,43 @@ public sealed class StoreTests : IAsyncLifetime
     // Takes the own settings of each process. A single process has no Cluster:Join.
     private async Task<Process[]> OpenAsync(params string[] own)
     {
-        string join = own.Length == 1 ? "" : string.Join(',', _ports.Select(static port => $"127.0.0.1:{port}"));
         for (int number = 0; number < own.Length; number++)
         {
-            SiloSettings settings = SettingsOf(number, $"{own[number]} Cluster:Join={join}");
-            _running.Add(new Process(settings, await Clustering.OpenAsync(settings, NullLoggerFactory.Instance)));
+            await OpenOneAsync(number, own[number], join: own.Length == 1 ? [] : [0, 1, 2]);
         }
 
         Process[] opened = [.. _running.TakeLast(own.Length)];
-        using var timeout = new CancellationTokenSource(Eventually.Timeout);
         foreach (Process node in opened)
         {
-            await node.Clustering.JoinAsync(Guid.NewGuid(), static _ => { }, timeout.Token);
+            await JoinAsync(node);
         }
 
         return opened;
+    }
+
+    // Takes the numbers of the processes of Cluster:Join.
+    private async Task<Process> OpenOneAsync(int number, string own, int[] join)
+    {
+        string addresses = string.Join(',', join.Select(founder => $"127.0.0.1:{_ports[founder]}"));
+        SiloSettings settings = SettingsOf(number, $"{own} Cluster:Join={addresses}");
+        var events = new EventRecorder(settings.Node.Name, _events.Enqueue);
+        var node = new Process(settings, await Clustering.OpenAsync(settings, NullLoggerFactory.Instance, events));
+        _running.Add(node);
+        return node;
+    }
+
+    // A process that is not listed starts without a voter's folder, which could be that of another cluster.
+    private async Task<Process> StartOneAsync(int number, string own, int[] join)
+    {
+        if (!join.Contains(number) && Directory.Exists(_folder[$"{number}/voter"]))
+        {
+            Directory.Delete(_folder[$"{number}/voter"], recursive: true);
+        }
+
+        Process node = await OpenOneAsync(number, own, join);
+        await JoinAsync(node);
+        Assert.Equal(Serves, await node.LoadAsync());
+        return node;
     }
 
     private async Task<Process[]> StartAsync(params string[] own)
@@ -259,6 +381,12 @@ public sealed class StoreTests : IAsyncLifetime
             Assert.Equal(Serves, state)
         );
         return nodes;
+    }
+
+    private async Task StopAsync(Process node)
+    {
+        await node.Clustering.DisposeAsync();
+        _running.Remove(node);
     }
 
     private async Task StopAllAsync()

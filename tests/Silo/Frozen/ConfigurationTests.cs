@@ -37,16 +37,16 @@ public sealed class ConfigurationTests
     {
         if (FrozenFiles.IsRecording)
         {
-            new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(Sample);
+            new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(new(Sample, new CopyOrigin(["a:12111"])));
         }
 
         using TempDirectory copy = FrozenFiles.Copy("configuration");
         var file = new ConfigurationFile(copy.Path);
-        ClusterConfiguration read = file.Read()!;
+        (ClusterConfiguration read, CopyOrigin origin) = file.Read()!;
         AssertIsSample(read);
 
-        file.Save(read with { Revoked = [.. read.Revoked, "66666666"] });
-        Assert.Equal(["55555555", "66666666"], file.Read()!.Revoked);
+        file.Save(new(read with { Revoked = [.. read.Revoked, "66666666"] }, origin));
+        Assert.Equal(["55555555", "66666666"], file.Read()!.Configuration.Revoked);
     }
 
     internal static void AssertIsSample(ClusterConfiguration read)

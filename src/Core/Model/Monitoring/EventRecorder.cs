@@ -18,6 +18,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public const string BackupKind = "backup";
 
     private const string SplitBrainKind = "split-brain";
+    private const string ConfigurationKind = "configuration";
     private const string DiskKind = "disk";
     private const string LimpingKind = "limping";
     private const string LostWritesKind = "lost-writes";
@@ -128,7 +129,15 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     /// <summary>Records that an operator has changed access tokens or cluster-wide settings.</summary>
     public void ConfigurationChanged(string changes, string? token) =>
-        Info("configuration", $"The configuration has changed: {changes}", RequestedWith(token));
+        Info(ConfigurationKind, $"The configuration has changed: {changes}", RequestedWith(token));
+
+    /// <summary>Records that the node has given the voters changes of the configuration that they had lost.</summary>
+    public void ConfigurationWrittenBack(string changes) =>
+        Warning(ConfigurationKind, $"{node} wrote back changes of the configuration that the voters had lost", changes);
+
+    /// <summary>Records that the node's saved tokens and settings do not count in this cluster.</summary>
+    public void ConfigurationSetAside(string reason) =>
+        Warning(ConfigurationKind, $"{node} sets its own configuration aside, and takes that of the cluster", reason);
 
     // Records a view that the registry has created. Records nothing for a failover to the secondary. The new primary
     // records a failover with TookOver, because it knows how long the takeover took.

@@ -73,6 +73,10 @@ public static partial class ConfigurationRules
         ];
     }
 
+    /// <summary>Compares the tokens, the revocations and the settings, in any order.</summary>
+    public static bool HasSameContent(this ClusterConfiguration one, ClusterConfiguration other) =>
+        ConfigurationText.Format(one).Split('\n').ToHashSet().SetEquals(ConfigurationText.Format(other).Split('\n'));
+
     /// <summary>Returns the form in which the voters and the nodes store a configuration.</summary>
     public static byte[] ToJson(this ClusterConfiguration configuration) =>
         JsonSerializer.SerializeToUtf8Bytes(configuration, Json.Default.ClusterConfiguration);
