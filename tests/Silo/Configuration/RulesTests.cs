@@ -80,6 +80,10 @@ public sealed class RulesTests
     [Theory]
     [InlineData("Masters:MinInSync=3", "Masters:MinInSync is invalid")]
     [InlineData("Masters:RestartGrace=5", "hh:mm:ss")]
+    [InlineData("Masters:RestartGrace=05:00", "hh:mm:ss")]
+    [InlineData("Masters:TombstoneRetention=24:00:00", "from 24 hours on as d.hh:mm:ss")]
+    [InlineData("Masters:TombstoneRetention=168:00:00", "from 24 hours on as d.hh:mm:ss")]
+    [InlineData("Masters:TombstoneRetention=1:00:00:00", "hh:mm:ss")]
     [InlineData("Masters:Eligible=false", "keeps only the settings")]
     [InlineData("Redis:Scripts=", "true or false")]
     [InlineData("Data:MaxBytes=", "takes a size")]
@@ -87,6 +91,18 @@ public sealed class RulesTests
     [InlineData("Data:MaxBytes=1;Redis:EvictableDatabases=0", "from 1 to 15")]
     public void An_invalid_setting_is_refused(string file, string reason) =>
         AssertRefused(reason, () => Founded.Apply(Parse(file)));
+
+    [Theory]
+    [InlineData("0:0:5", 5)]
+    [InlineData("00:00:01.5", 1.5)]
+    [InlineData("23:59:59", 86_399)]
+    [InlineData("1.00:00:00", 86_400)]
+    [InlineData("100.00:00:00.25", 8_640_000.25)]
+    public void A_time_in_a_documented_form_is_accepted(string text, double seconds)
+    {
+        ClusterConfiguration changed = Founded.Apply(Parse($"Masters:TombstoneRetention={text}"));
+        Assert.Equal(seconds, ClusterSettings.Of(changed).TombstoneRetention.TotalSeconds);
+    }
 
     [Fact]
     public void A_full_configuration_refuses_tokens_but_never_a_revocation()

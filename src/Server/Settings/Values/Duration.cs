@@ -6,7 +6,8 @@ namespace Diststore.Server.Settings.Values;
 #pragma warning disable CA1036 // Only RangeAttribute compares durations.
 
 /// <summary>
-/// A time in a setting. The text needs a colon, because <see cref="TimeSpan"/> reads <c>5</c> as 5 days.
+/// A time in a setting. The text must have one of the documented forms, because <see cref="TimeSpan"/> reads <c>5</c>
+/// as 5 days, <c>05:00</c> as 5 hours, and <c>24:00:00</c> as 24 days.
 /// </summary>
 /// <param name="Value">The time.</param>
 [TypeConverter(typeof(Converter))]
@@ -20,11 +21,19 @@ public readonly record struct Duration(TimeSpan Value) : IComparable
 
     private sealed class Converter : TextConverter
     {
+        private static readonly string[] Formats =
+        [
+            @"h\:m\:s",
+            @"h\:m\:s\.FFFFFFF",
+            @"d\.h\:m\:s",
+            @"d\.h\:m\:s\.FFFFFFF",
+        ];
+
         protected override object Parse(string text)
         {
-            if (!text.Contains(':') || !TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out TimeSpan time))
+            if (!TimeSpan.TryParseExact(text.Trim(), Formats, CultureInfo.InvariantCulture, out TimeSpan time))
             {
-                throw new ConfigurationException("It takes a time as hh:mm:ss or d.hh:mm:ss.");
+                throw new ConfigurationException("It takes a time as hh:mm:ss, or from 24 hours on as d.hh:mm:ss.");
             }
 
             return new Duration(time);
