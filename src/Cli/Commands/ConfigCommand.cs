@@ -20,7 +20,7 @@ internal sealed class ConfigCommand : ConfigurationCommand
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
     };
-    private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Confirm a change that evicts keys." };
+    private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Confirm a change that evicts keys or stops writes." };
 
     public ConfigCommand(SharedOptions shared)
         : base(

@@ -24,20 +24,25 @@ internal sealed class ConfigurationChanger(
     TimeProvider time
 ) : IConfigurationChanger
 {
+    // A lower quota is probably a size that lacks its unit.
+    private const long MinPlausibleQuotaBytes = 1 << 20;
+
     // Below the 5 s for which a gateway waits for the whole change.
     private static readonly TimeSpan ConfirmationTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan ConfirmationPause = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Throws if the cluster cannot take a change in its present state.</summary>
+    /// <param name="change">The change, with the operator's confirmations.</param>
     /// <param name="former">The configuration before the change.</param>
     /// <param name="next">The configuration after the change.</param>
     /// <param name="mastersInSync">The number of masters that are in sync and answer.</param>
-    /// <param name="bytesAtRisk">The size of the data; 0 if the operator allows eviction.</param>
+    /// <param name="dataBytes">The size of the data; <see cref="long.MaxValue"/> if it is unknown.</param>
     public static void Check(
+        ConfigurationChange change,
         ClusterConfiguration former,
         ClusterConfiguration next,
         int mastersInSync,
-        long bytesAtRisk
+        long dataBytes
     )
     {
         // Otherwise any client of an open cluster could lock out all others.
@@ -54,13 +59,10 @@ internal sealed class ConfigurationChanger(
             "Masters:MinInSync=2 would stop all writes. Try again when 'diststore cluster' shows two masters in sync."
         );
 
-        bool hasFurtherDatabase = after.EvictableDatabases.Except(before.EvictableDatabases).Any();
-        bool hasLessRoom = after.EvictableDatabases.Count > 0 && after.DataMaxBytes < before.DataMaxBytes;
-        ConfigurationException.ThrowIf(
-            (hasFurtherDatabase || hasLessRoom) && bytesAtRisk >= IClusterSettings.EvictionShare * after.DataMaxBytes,
-            $"This change would evict keys of the databases {string.Join(", ", after.EvictableDatabases)}. "
-                + "To confirm that, add --yes."
-        );
+        if (!change.AllowsEviction)
+        {
+            CheckQuota(before, after, dataBytes);
+        }
     }
 
     public async Task<ConfigurationResult> ChangeAsync(ConfigurationChange change)
@@ -88,7 +90,7 @@ internal sealed class ConfigurationChanger(
             {
                 former = stored;
                 ClusterConfiguration changed = stored.Apply(change);
-                Check(stored, changed, CountMasters(), change.AllowsEviction ? 0 : FindDataBytes());
+                Check(change, stored, changed, CountMasters(), FindDataBytes());
                 return changed;
             });
         }
@@ -108,6 +110,26 @@ internal sealed class ConfigurationChanger(
         }
 
         return new ConfigurationResult { Changes = changes, Unconfirmed = await SpreadAsync(next.Version) };
+    }
+
+    private static void CheckQuota(ClusterSettings before, ClusterSettings after, long dataBytes)
+    {
+        long quota = after.DataMaxBytes;
+        bool isLowered = quota > 0 && (before.DataMaxBytes == 0 || quota < before.DataMaxBytes);
+        bool hasFurtherDatabase = after.EvictableDatabases.Except(before.EvictableDatabases).Any();
+        bool hasLessRoom = after.EvictableDatabases.Count > 0 && isLowered;
+        ConfigurationException.ThrowIf(
+            (hasFurtherDatabase || hasLessRoom) && dataBytes >= IClusterSettings.EvictionShare * quota,
+            $"This change would evict keys of the databases {string.Join(", ", after.EvictableDatabases)}. "
+                + "To confirm that, add --yes."
+        );
+
+        string data = dataBytes == long.MaxValue ? "the primary does not tell its size" : $"it has {dataBytes} bytes";
+        ConfigurationException.ThrowIf(
+            isLowered && (quota <= dataBytes || quota < MinPlausibleQuotaBytes),
+            $"A quota of {quota} bytes may leave the data no room, which stops writes: {data}. "
+                + "Give a size with its unit, such as 20GiB. To confirm this one, add --yes."
+        );
     }
 
     // A new cluster elects its masters only with the first request for a key. Until then, the candidates count.

@@ -49,6 +49,17 @@ public sealed class NodeComparisonTests
         );
 
     [Theory]
+    [InlineData(999L, 0, true, "n0: its disk has less room than Data:MaxBytes allows")]
+    [InlineData(400L, 600, true, "")] // the data itself takes the room
+    [InlineData(999L, 0, false, "")]
+    [InlineData(null, 0, true, "")]
+    public void A_possible_master_needs_room_for_the_quota(long? free, long own, bool isEligible, string expected)
+    {
+        PingReply node = Node(0) with { IsEligible = isEligible, Details = new(FreeBytes: free, LiveBytes: own) };
+        Assert.Equal(expected, string.Concat(NodeComparison.WarningsOf([node], quota: 1000)).Split(", so")[0]);
+    }
+
+    [Theory]
     [InlineData(DiskSpace.Enough, "")]
     [InlineData(DiskSpace.Low, "n0: its disk is nearly full")]
     [InlineData(DiskSpace.Full, "n0: its disk is full")]

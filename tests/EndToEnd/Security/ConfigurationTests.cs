@@ -48,7 +48,8 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         Assert.Contains("skipped the token shop", await RunAsync(all[2], "config apply old"));
 
         await all[0].PutUntilDoneAsync("first", "more than the quota", _cluster.Tails);
-        await RunAsync(all[2], "config set Data:MaxBytes 10");
+        Assert.Contains("--yes", await RunAsync(all[2], "config set Data:MaxBytes 10", exitCode: 5));
+        await RunAsync(all[2], "config set Data:MaxBytes 10 --yes");
         Assert.Equal(507, (await HttpApi.SteadyAsync(() => all[0].PutAsync("second", "1"))).Status);
         Assert.Contains("--yes", await RunAsync(all[0], "config set Redis:EvictableDatabases 1", exitCode: 5));
 

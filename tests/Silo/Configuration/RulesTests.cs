@@ -10,6 +10,8 @@ namespace Diststore.Silo.Tests.Configuration;
 /// <summary>The functions that change the configuration.</summary>
 public sealed class RulesTests
 {
+    private const string Allowed = "allowed";
+
     private static readonly ClusterConfiguration Founded = ClusterConfiguration.Empty.Apply(FileWith("admin", "old"));
 
     [Fact]
@@ -124,23 +126,32 @@ public sealed class RulesTests
     [InlineData("", "Masters:MinInSync=2", 2, null)]
     [InlineData("Masters:MinInSync=2", "Redis:Scripts=false", 0, null)]
     [InlineData("Masters:MinInSync=2", "Masters:MinInSync=1", 0, null)]
-    [InlineData("", "Data:MaxBytes=10", 2, null)]
-    [InlineData("Data:MaxBytes=1000", "Redis:EvictableDatabases=1", 2, "would evict")]
-    [InlineData("Data:MaxBytes=1100", "Redis:EvictableDatabases=1", 2, null)]
-    [InlineData("Data:MaxBytes=2000;Redis:EvictableDatabases=1", "Data:MaxBytes=1000", 2, "would evict")]
-    [InlineData("Data:MaxBytes=500;Redis:EvictableDatabases=1", "Data:MaxBytes=1000", 2, null)]
-    public void A_change_must_suit_a_cluster_with_950_bytes(string before, string change, int masters, string? reason)
+    [InlineData("", "Data:MaxBytes=20", 2, "stops writes")]
+    [InlineData("", "Data:MaxBytes=950MiB", 2, "stops writes")]
+    [InlineData("Data:MaxBytes=2GiB", "Data:MaxBytes=900MiB", 2, "stops writes")]
+    [InlineData("", "Data:MaxBytes=951MiB", 2, null)]
+    [InlineData("Data:MaxBytes=20", "Data:MaxBytes=900MiB", 2, null)]
+    [InlineData("Data:MaxBytes=20", "Data:MaxBytes=default", 2, null)]
+    [InlineData("Data:MaxBytes=20", "Redis:Scripts=false", 2, null)]
+    [InlineData("Data:MaxBytes=1000MiB", "Redis:EvictableDatabases=1", 2, "would evict")]
+    [InlineData("Data:MaxBytes=1100MiB", "Redis:EvictableDatabases=1", 2, null)]
+    [InlineData("Data:MaxBytes=2000MiB;Redis:EvictableDatabases=1", "Data:MaxBytes=1000MiB", 2, "would evict")]
+    [InlineData("Data:MaxBytes=500MiB;Redis:EvictableDatabases=1", "Data:MaxBytes=1000MiB", 2, null)]
+    public void A_change_must_suit_a_cluster_with_950_MiB(string before, string change, int masters, string? reason) =>
+        Assert.Contains(reason ?? Allowed, Check(Founded.Apply(Parse(before)), Parse(change), masters, 950L << 20));
+
+    [Fact]
+    public void A_size_without_its_unit_needs_a_confirmation_even_in_an_empty_cluster()
     {
-        ClusterConfiguration former = Founded.Apply(Parse(before));
-        Exception? refusal = Record.Exception(() =>
-            ConfigurationChanger.Check(former, former.Apply(Parse(change)), masters, bytesAtRisk: 950)
-        );
-        Assert.Contains(reason ?? "allowed", refusal?.Message ?? "allowed");
+        ConfigurationChange change = Parse("Data:MaxBytes=20");
+        Assert.Contains("add --yes", Check(Founded, change));
+        Assert.Equal(Allowed, Check(Founded, change with { AllowsEviction = true }));
+        Assert.Equal(Allowed, Check(Founded, Parse("Data:MaxBytes=20MiB")));
     }
 
     [Fact]
     public void No_client_can_give_an_open_cluster_a_token() =>
-        AssertRefused("token recover", () => ConfigurationChanger.Check(ClusterConfiguration.Empty, Founded, 2, 0));
+        Assert.Contains("token recover", Check(ClusterConfiguration.Empty, FileWith("admin")));
 
     [Fact]
     public void A_copy_is_ordered_by_generation_and_then_by_number()
@@ -172,6 +183,14 @@ public sealed class RulesTests
     }
 
     private static ConfigurationChange Parse(string lines) => ConfigurationText.Parse(lines.Replace(';', '\n'));
+
+    // Returns the reason for a refusal, or Allowed.
+    private static string Check(ClusterConfiguration former, ConfigurationChange change, int masters = 2, long bytes = 0)
+    {
+        ClusterConfiguration next = former.Apply(change);
+        Exception? refusal = Record.Exception(() => ConfigurationChanger.Check(change, former, next, masters, bytes));
+        return refusal?.Message ?? Allowed;
+    }
 
     private static void AssertRefused(string reason, Action change) =>
         Assert.Contains(reason, Assert.Throws<ConfigurationException>(change).Message);

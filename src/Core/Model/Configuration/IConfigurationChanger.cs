@@ -29,7 +29,7 @@ public sealed record ConfigurationChange
     [Id(3)]
     public string[] Kept { get; init; } = [];
 
-    /// <summary>True if the operator has confirmed that the change may evict keys.</summary>
+    /// <summary>True if the operator has confirmed that the change may evict keys, or stop writes by a quota.</summary>
     [Id(4)]
     public bool AllowsEviction { get; init; }
 

@@ -20,13 +20,15 @@ internal static class NodeComparison
     /// Returns the warnings that the nodes report themselves, and those that the comparison finds. Each warning begins
     /// with the name of its node.
     /// </summary>
-    public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
+    /// <param name="all">The replies of one round.</param>
+    /// <param name="quota">The value of <c>Data:MaxBytes</c>.</param>
+    public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all, long quota = 0)
     {
         PingReply? medianNode = FindMedianClock(all);
         PingReply? primary = all.FirstOrDefault(static node => node.Role == NodeRole.Primary);
         long primaryDataBytes = primary?.Details.LiveBytes ?? 0;
         // medianNode is null only if there are no replies, and the lambda then never runs.
-        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes)).Concat(WarnOfOnlyVoter(all));
+        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes, quota)).Concat(WarnOfOnlyVoter(all));
     }
 
     /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
@@ -42,10 +44,10 @@ internal static class NodeComparison
         return offset.Duration() > MaxClockOffset;
     }
 
-    private static IEnumerable<string> WarningsOf(PingReply node, PingReply medianNode, long primaryDataBytes)
+    private static IEnumerable<string> WarningsOf(PingReply node, PingReply medianNode, long primaryDataBytes, long quota)
     {
         string[] reported = node.Details.Warnings ?? [];
-        IEnumerable<string> found = Compare(node, medianNode, primaryDataBytes);
+        IEnumerable<string> found = Compare(node, medianNode, primaryDataBytes, quota);
         return reported.Concat(found).Select(warning => $"{node.Id.Name}: {warning}");
     }
 
@@ -65,7 +67,7 @@ internal static class NodeComparison
     private static PingReply? FindMedianClock(IReadOnlyCollection<PingReply> all) =>
         all.OrderBy(static node => node.Details.Clock).ElementAtOrDefault((all.Count - 1) / 2);
 
-    private static IEnumerable<string> Compare(PingReply node, PingReply medianNode, long primaryDataBytes)
+    private static IEnumerable<string> Compare(PingReply node, PingReply medianNode, long primaryDataBytes, long quota)
     {
         TimeSpan offset = node.Details.Clock - medianNode.Details.Clock;
         if (offset.Duration() > MaxClockOffset)
@@ -92,6 +94,11 @@ internal static class NodeComparison
         {
             yield return "its disk has less room than the masters' data takes, so it may fail as a master; "
                 + "free space, or set Masters:Eligible=false";
+        }
+        else if (node.IsEligible && node.Details.FreeBytes + node.Details.LiveBytes < quota)
+        {
+            yield return "its disk has less room than Data:MaxBytes allows, so it may be full before the quota; "
+                + "free space, or lower the quota with 'diststore config set'";
         }
     }
 }

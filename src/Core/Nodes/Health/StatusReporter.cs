@@ -100,7 +100,7 @@ internal sealed class StatusReporter(
             .ExceptBy(voterReports.Select(static report => report.Own), static voter => voter.Address);
         string[] warnings =
         [
-            .. NodeComparison.WarningsOf(replies),
+            .. NodeComparison.WarningsOf(replies, context.ClusterSettings.DataMaxBytes),
             .. downExceptMasters.Select(node => DownWarning(node, voters)),
             .. silentVoters.Select(static voter => $"{voter}: this voter does not answer"),
             .. votersWithoutNode.Select(static voter => $"{voter}: it votes, but its node has not joined; see its log"),
