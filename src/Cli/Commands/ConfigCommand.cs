@@ -15,12 +15,12 @@ internal sealed class ConfigCommand : ConfigurationCommand
         Description =
             "show (default), set NAME VALUE, export, or apply FILE. The value 'default' undoes a set. Sizes without "
             + "a unit are bytes. export prints the settings and the hashes of the tokens. apply takes such a file, or "
-            + "- for standard input. If the file has tokens, apply revokes those that an earlier file has added and "
-            + "this one lacks. Tokens from 'token create' stay valid even if the file lacks them.",
+            + "- for standard input. If the file has tokens, apply --yes revokes those that an earlier file has added "
+            + "and this one lacks. Tokens from 'token create' stay valid even if the file lacks them.",
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
     };
-    private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Confirm a change that evicts keys or stops writes." };
+    private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Confirm a change that evicts keys, stops writes, or revokes tokens that a file lacks." };
 
     public ConfigCommand(SharedOptions shared)
         : base(
@@ -59,7 +59,11 @@ internal sealed class ConfigCommand : ConfigurationCommand
                 throw new UsageException("config takes 'show', 'set NAME VALUE', 'export' or 'apply FILE'");
         }
 
-        request = request with { AllowEviction = parsed.GetValue(_yes) };
+        if (parsed.GetValue(_yes))
+        {
+            request = request with { AllowEviction = true, AllowRevocation = true };
+        }
+
         ConfigurationChangeResponse result = await ChangeAsync(parsed, request, cancellationToken);
         await PrintAsync(parsed, result, string.Join('\n', result.Changes.DefaultIfEmpty("nothing has changed")));
         return ReportUnconfirmed(result);

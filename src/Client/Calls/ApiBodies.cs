@@ -125,14 +125,15 @@ internal sealed record SettingBody(string Name, string Value, bool IsDefault);
 
 internal sealed record TokenBody(string Name, string Role, string Id, string? Prefix);
 
-// Has exactly one of Set, Create, Revoke and Apply.
+// Has exactly one of Set, Create, Revoke and Apply. AllowRevocation is true or null, because an older server refuses it.
 internal sealed record ConfigurationRequest(
     NewValueBody? Set = null,
     NewTokenBody? Create = null,
     string? Revoke = null,
     string? Apply = null,
     string? Keep = null,
-    bool AllowEviction = false
+    bool AllowEviction = false,
+    bool? AllowRevocation = null
 );
 
 internal sealed record NewValueBody(string Name, string Value);

@@ -24,6 +24,8 @@ internal sealed class ConfigurationChanger(
     TimeProvider time
 ) : IConfigurationChanger
 {
+    private const int MaxNamedTokens = 10;
+
     // A lower quota is probably a size that lacks its unit.
     private const long MinPlausibleQuotaBytes = 1 << 20;
 
@@ -50,6 +52,18 @@ internal sealed class ConfigurationChanger(
             former.Tokens.Length == 0 && next.Tokens.Length > 0,
             "This cluster is open, so only root on a node can create its first token: 'diststore token recover'. "
                 + "With --nodes, restart diststored with the setting Security:Tokens instead."
+        );
+
+        // An export turns all tokens into those of a file. So a later file with one token could revoke all others.
+        AccessToken[] omitted =
+        [
+            .. former.Tokens.Where(token => next.Revoked.Contains(token.Id) && !change.Revoked.Contains(token.Id)),
+        ];
+        ConfigurationException.ThrowIf(
+            omitted.Length > 0 && !change.AllowsRevocation,
+            $"The file lacks {omitted.Length} of the tokens of earlier files, and would revoke them for good: "
+                + $"{string.Join(", ", omitted.Take(MaxNamedTokens))}. "
+                + "To keep them, add their lines from 'diststore config export'. To revoke them, add --yes."
         );
 
         var before = ClusterSettings.Of(former);

@@ -47,6 +47,12 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         await AssertStatusAsync(401, shop, all);
         Assert.Contains("skipped the token shop", await RunAsync(all[2], "config apply old"));
 
+        await File.WriteAllTextAsync(_folder["one"], $"one read {new string('1', 64)}");
+        await File.WriteAllTextAsync(_folder["two"], $"two read {new string('2', 64)}");
+        await RunAsync(all[0], "config apply one");
+        Assert.Contains("--yes", await RunAsync(gateway.Http, "config apply two", exitCode: 5));
+        Assert.Contains("removed the token one", await RunAsync(gateway.Http, "config apply two --yes"));
+
         await all[0].PutUntilDoneAsync("first", "more than the quota", _cluster.Tails);
         Assert.Contains("--yes", await RunAsync(all[2], "config set Data:MaxBytes 10", exitCode: 5));
         await RunAsync(all[2], "config set Data:MaxBytes 10 --yes");

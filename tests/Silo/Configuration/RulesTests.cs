@@ -150,6 +150,28 @@ public sealed class RulesTests
     }
 
     [Fact]
+    public void A_file_needs_a_confirmation_to_revoke_the_tokens_of_an_export_by_omission()
+    {
+        ConfigurationChange export = ConfigurationText.Parse(ConfigurationText.Format(Founded.Apply(Create("shop"))));
+        ClusterConfiguration restored = Founded.Apply(export);
+        ConfigurationChange file = FileWith("other") with { Kept = [Named("admin").Id] };
+
+        Assert.Contains("for good: old (admin), shop (admin).", Check(restored, file));
+        Assert.Contains("add --yes", Check(restored, file with { AllowsEviction = true }));
+        Assert.Equal(Allowed, Check(restored, file with { AllowsRevocation = true }));
+    }
+
+    [Fact]
+    public void A_change_that_omits_no_token_of_a_file_needs_no_confirmation()
+    {
+        ClusterConfiguration former = Founded.Apply(Create("by-hand"));
+        Assert.Equal(Allowed, Check(former, FileWith("admin", "old", "new")));
+        Assert.Equal(Allowed, Check(former, FileWith("admin") with { Revoked = [Named("old").Id] }));
+        Assert.Equal(Allowed, Check(former, FileWith("old") with { Kept = [Named("admin").Id] }));
+        Assert.Equal(Allowed, Check(former, Revoke("old")));
+    }
+
+    [Fact]
     public void No_client_can_give_an_open_cluster_a_token() =>
         Assert.Contains("token recover", Check(ClusterConfiguration.Empty, FileWith("admin")));
 

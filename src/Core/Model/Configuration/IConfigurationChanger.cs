@@ -37,6 +37,10 @@ public sealed record ConfigurationChange
     [Id(5)]
     public string? RequestedBy { get; init; }
 
+    /// <summary>True if the operator has confirmed that a file revokes the tokens that it lacks.</summary>
+    [Id(6)]
+    public bool AllowsRevocation { get; init; }
+
     /// <summary>True if the <see cref="Tokens"/> come from a file.</summary>
     [JsonIgnore]
     public bool ReplacesTokens => Tokens.Any(static token => token.IsFromFile);
