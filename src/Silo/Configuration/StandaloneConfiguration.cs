@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
@@ -6,7 +7,7 @@ using Diststore.Silo.Settings;
 namespace Diststore.Silo.Configuration;
 
 /// <summary>The configuration of a process without <c>Cluster:Join</c>. Its file is the only original.</summary>
-internal sealed class StandaloneConfiguration(SiloSettings settings) : ConfigurationStore(settings.Configuration)
+internal sealed class StandaloneConfiguration(SiloSettings settings, EventRecorder events) : ConfigurationStore(settings.Configuration)
 {
     // Runs one change at a time, so a hanging disk blocks only one thread.
     private readonly TaskFactory _changes = new(new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
@@ -15,11 +16,11 @@ internal sealed class StandaloneConfiguration(SiloSettings settings) : Configura
     /// <summary>
     /// Changes the file, marks it as standalone, and returns its new content. The caller must hold the data directory.
     /// </summary>
-    public static SavedConfiguration ChangeFile(ConfigurationFile file, ConfigurationChange change)
+    public static SavedConfiguration ChangeFile(ConfigurationFile file, Func<ClusterConfiguration, ClusterConfiguration> change)
     {
         SavedConfiguration saved =
             file.Read() ?? new(Founding.NextGeneration(ClusterConfiguration.Empty), CopyOrigin.Unknown);
-        var next = new SavedConfiguration(saved.Configuration.Apply(change), saved.Origin with { IsStandalone = true });
+        var next = new SavedConfiguration(change(saved.Configuration), saved.Origin with { IsStandalone = true });
         if (next != saved)
         {
             file.Save(next);
@@ -35,7 +36,7 @@ internal sealed class StandaloneConfiguration(SiloSettings settings) : Configura
         {
             try
             {
-                SavedConfiguration saved = ChangeFile(settings.ConfigurationFile, settings.Local);
+                SavedConfiguration saved = ChangeFile(settings.ConfigurationFile, ApplySettings);
                 _origin = saved.Origin;
                 Copy.Adopt(saved.Configuration);
             }
@@ -60,4 +61,16 @@ internal sealed class StandaloneConfiguration(SiloSettings settings) : Configura
             Copy.Adopt(next);
             return next;
         });
+
+    // Root can add a token only while this process is stopped. So the next start records that, and removes the mark.
+    private ClusterConfiguration ApplySettings(ClusterConfiguration saved)
+    {
+        if (saved.Recovered is { } recovered)
+        {
+            Array.ForEach(recovered, events.TokenRecovered);
+            saved = saved with { Recovered = null };
+        }
+
+        return saved.Apply(settings.Local);
+    }
 }

@@ -39,7 +39,7 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
     /// <param name="metadata">The client through which this process reads the cluster metadata.</param>
     /// <param name="askFounders">Returns the offers of all nodes of <c>Cluster:Join</c>, or throws.</param>
     /// <param name="settings">The settings of this process.</param>
-    /// <param name="events">Records what becomes of this node's copy.</param>
+    /// <param name="events">Records the changes that no request to a node has made.</param>
     /// <param name="logger">The log.</param>
     public VotersConfiguration(
         MetadataClient metadata,
@@ -162,7 +162,12 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
             _events.ConfigurationWrittenBack(changes);
         }
 
-        if (FindOwn(next) is null && _saved is { } saved && !saved.Configuration.HasSameContent(next))
+        if (FindOwn(next) is { } known)
+        {
+            string[] recovered = [.. (next.Recovered ?? []).Except(known.Recovered ?? [])];
+            Array.ForEach(recovered, _events.TokenRecovered);
+        }
+        else if (_saved is { } saved && !saved.Configuration.HasSameContent(next))
         {
             _foreign = saved;
         }

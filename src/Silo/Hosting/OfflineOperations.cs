@@ -1,11 +1,11 @@
 using System.Globalization;
 using System.Text.Json;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Configuration;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
@@ -93,10 +93,9 @@ internal static class OfflineOperations
 
     private static async Task<string> AddAdminAsync(string hash, SiloSettings settings)
     {
-        var change = new ConfigurationChange { Tokens = [new AccessToken("admin", TokenRole.Admin, hash)] };
         if (settings.Cluster.Join.Count > 0)
         {
-            return await AskVotersAsync(settings, voters => voters.ChangeConfigurationAsync(change));
+            return await AskVotersAsync(settings, voters => voters.AddAdminAsync(hash));
         }
 
         // StoreExists throws while the node runs, which would overwrite the file with its next change.
@@ -105,7 +104,7 @@ internal static class OfflineOperations
             $"Nothing was changed: there is no store in {settings.DataPath}. Name the node's settings with --config."
         );
         OwnerImpersonation.Run(settings.DataPath, () =>
-            StandaloneConfiguration.ChangeFile(settings.ConfigurationFile, change)
+            StandaloneConfiguration.ChangeFile(settings.ConfigurationFile, saved => saved.Recover(hash))
         );
         return settings.RequiresTokens ? "Start the node." : "Start the node with Security:RequireTokens=true.";
     }

@@ -51,7 +51,7 @@ internal abstract class Clustering(MetadataClient metadata, Roster? roster = nul
         settings.LogConfiguration(loggers.CreateLogger<ConfigurationStore>());
         if (settings.Cluster.Join.Count == 0)
         {
-            return new StandaloneCluster(settings, loggers);
+            return new StandaloneCluster(settings, loggers, events ?? EventRecorder.None);
         }
 
         return await VotersCluster.StartAsync(settings, loggers, events);

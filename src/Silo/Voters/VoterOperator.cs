@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using System.Text.Json;
-using Diststore.Core.Model.Configuration;
 using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
@@ -100,9 +99,9 @@ public sealed class VoterOperator : IDisposable
                 + "If it was a voter, let a new machine join at its address, or use 'diststore voters replace'.";
         });
 
-    /// <summary>Changes the configuration without any access token, and returns a sentence for the operator.</summary>
+    /// <summary>Adds an admin token without any access token, and returns a sentence for the operator.</summary>
     /// <exception cref="ConfigurationException">The change is invalid, or the voters cannot do it now.</exception>
-    public Task<string> ChangeConfigurationAsync(ConfigurationChange change) =>
+    public Task<string> AddAdminAsync(string hash) =>
         ExplainFailureAsync(async () =>
         {
             bool wasOpen = false;
@@ -110,7 +109,7 @@ public sealed class VoterOperator : IDisposable
             {
                 ConfigurationException.ThrowIf(stored is null, "The cluster is not founded yet. Its log says why.");
                 wasOpen |= stored.Tokens.Length == 0;
-                return Task.FromResult(stored.Apply(change));
+                return Task.FromResult(stored.Recover(hash));
             });
             return wasOpen
                 ? "Nodes and gateways now serve no client until they run with Security:RequireTokens=true."

@@ -226,6 +226,35 @@ public sealed class StoreTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_token_that_root_adds_is_one_event_which_no_later_start_repeats()
+    {
+        Process voter = await StartOneAsync(0, Both, join: [0]);
+        Process other = await StartOneAsync(1, Both, join: [0]);
+        using var root = new VoterOperator(voter.Settings.Voter, voter.Settings);
+        await root.AddAdminAsync(Named("new").Hash);
+        await voter.LoadAsync();
+        await other.LoadAsync();
+        Assert.Contains(Named("new").Id, Assert.Single(_events.Distinct()).Text);
+        Assert.All(_events, static recorded => Assert.NotNull(recorded.SharedId));
+
+        await StopAllAsync();
+        _events.Clear();
+        await StartOneAsync(0, Both, join: [0]);
+        await StartOneAsync(2, Both, join: [0]);
+        Assert.Empty(_events);
+    }
+
+    [Fact]
+    public async Task A_single_node_records_a_token_of_root_at_its_next_start_only()
+    {
+        ConfigurationFile file = (await StartAsync(Both))[0].Settings.ConfigurationFile;
+        StandaloneConfiguration.ChangeFile(file, static saved => saved.Recover(Named("new").Hash));
+        await StartAsync(Both);
+        Assert.True((await StartAsync(Both))[0].Copy.Accepts("new"));
+        Assert.Contains(Named("new").Id, Assert.Single(_events).Text);
+    }
+
+    [Fact]
     public async Task Edited_files_have_no_effect_but_a_warning_with_the_command()
     {
         await StartAsync(Both, Both, $"{Both} Data:MaxBytes=1GiB");

@@ -27,12 +27,16 @@ public readonly record struct ConfigurationVersion(
 /// <param name="Tokens">The access tokens. Without any, the cluster is open.</param>
 /// <param name="Revoked">The ids of revoked tokens, the oldest first. An old file cannot bring these back.</param>
 /// <param name="Settings">The settings that differ from their defaults, by name. Never changed in place.</param>
+/// <param name="Recovered">
+/// The ids of tokens that root has added past the nodes, or null. A node records an event if it finds a new one.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.clusterconfiguration")]
 public sealed record ClusterConfiguration(
     [property: Id(0), JsonPropertyName("version")] ConfigurationVersion Version,
     [property: Id(1), JsonPropertyName("tokens")] AccessToken[] Tokens,
     [property: Id(2), JsonPropertyName("revoked")] string[] Revoked,
-    [property: Id(3), JsonPropertyName("settings")] Dictionary<string, string> Settings
+    [property: Id(3), JsonPropertyName("settings")] Dictionary<string, string> Settings,
+    [property: Id(4), JsonPropertyName("recovered")] string[]? Recovered = null
 )
 {
     /// <summary>The maximum size as JSON, in bytes. Each call between voters carries the configuration.</summary>

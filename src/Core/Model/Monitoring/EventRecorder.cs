@@ -131,6 +131,14 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public void ConfigurationChanged(string changes, string? token) =>
         Info(ConfigurationKind, $"The configuration has changed: {changes}", RequestedWith(token));
 
+    /// <summary>Records that root has added an admin token. Each node that finds it uses the same event id.</summary>
+    public void TokenRecovered(string id)
+    {
+        string text = $"The configuration has changed: added the admin token {id}";
+        var draft = new EventDraft(ConfigurationKind, EventLevel.Warning, text, "root ran 'diststore token recover'");
+        record(draft with { SharedId = $"recovered-{id}" });
+    }
+
     /// <summary>Records that the node has given the voters changes of the configuration that they had lost.</summary>
     public void ConfigurationWrittenBack(string changes) =>
         Warning(ConfigurationKind, $"{node} wrote back changes of the configuration that the voters had lost", changes);

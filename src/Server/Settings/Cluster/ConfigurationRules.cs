@@ -47,6 +47,23 @@ public static partial class ConfigurationRules
         return next;
     }
 
+    /// <summary>Adds an admin token for root, and lists it in <see cref="ClusterConfiguration.Recovered"/>.</summary>
+    /// <exception cref="ConfigurationException">The hash, or the configuration with it, is invalid.</exception>
+    public static ClusterConfiguration Recover(this ClusterConfiguration former, string hash)
+    {
+        var token = new AccessToken("admin", TokenRole.Admin, hash);
+        ClusterConfiguration next = former.Apply(new ConfigurationChange { Tokens = [token] });
+        if (next == former)
+        {
+            return former;
+        }
+
+        IEnumerable<string> valid = former.Tokens.Select(static other => other.Id).Intersect(former.Recovered ?? []);
+        next = next with { Recovered = [.. valid, token.Id] };
+        Check(next);
+        return next;
+    }
+
     /// <summary>Returns a higher number, and at least the Unix time in milliseconds.</summary>
     public static long NumberAfter(long number) =>
         Math.Max(number + 1, TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds());
