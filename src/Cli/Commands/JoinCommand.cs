@@ -66,6 +66,8 @@ internal sealed class JoinCommand : SetupCommand
                 List<string> changes = setup.DescribeUpdate(settings, file);
                 if (parsed.GetValue(_update))
                 {
+                    var check = new AdminTokenCheck(Terminal, folder, settings);
+                    await check.BeforeUpdateAsync(file.AdminToken, cancellationToken);
                     await setup.UpdateAsync(settings, file, cancellationToken);
                     string report = string.Join('\n', changes.DefaultIfEmpty("nothing has changed"));
                     return await PrintAsync(parsed, new DoneOutput(report), report);
@@ -81,7 +83,10 @@ internal sealed class JoinCommand : SetupCommand
             }
         }
 
-        return await StartAsync(parsed, settings, cancellationToken);
+        int exitCode = await StartAsync(parsed, settings, cancellationToken);
+        string? token = SettingsFolder.ReadOrNull(folder.AdminTokenPath);
+        await new AdminTokenCheck(Terminal, folder, settings).WarnIfRefusedAsync(token, cancellationToken);
+        return exitCode;
     }
 
     // Otherwise a forgotten --gateway would give a web server all data and all secrets.

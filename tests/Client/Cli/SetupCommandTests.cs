@@ -270,6 +270,34 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(settings.Replace($"\"{A}\"", $"\"{A},{B},{C}\""), Read("b", "diststore.json"));
     }
 
+    [SkippableFact]
+    public async Task A_revoked_admin_token_is_reported_and_replaces_none_that_works()
+    {
+        await SucceedAsync("a", "", "init", A, B, C, "--address", A, "--no-tls");
+        var folder = new SettingsFolder(PathOf("a"));
+        string old = await JoinFileAsync();
+        string oldLine = Read("a", "secrets/tokens");
+        await using TestServer node = await TestServer.StartAsync(options => options.UseTokens(oldLine));
+        ServerSettings settings = SettingsOf("a").With("Node:Address", "127.0.0.1").With("Http:Port", $"{node.Port}");
+        await File.WriteAllTextAsync(settings.Path, settings.Text.Text);
+        Assert.DoesNotContain("admin token", (await SucceedAsync("a", old, "join", "-")).Error);
+
+        // The node has not heard of the next token yet, as right after "token recover".
+        string next = JoinFile.NewSecret();
+        await folder.ReplaceAdminTokenAsync(next);
+        string renewed = await JoinFileAsync();
+        await SucceedAsync("a", old, "join", "-", "--update");
+        Assert.Empty((await SucceedAsync("a", renewed, "join", "-", "--update")).Error);
+
+        node.Configuration.Change(TestConfiguration.Line("admin", "admin", next));
+        await FailAsync("a", old, "admin token of this join file was revoked", "join", "-", "--update");
+
+        await File.WriteAllTextAsync(folder.AdminTokenPath, "damaged \u0001");
+        Assert.Contains("refuses this admin token", (await SucceedAsync("a", old, "join", "-", "--update")).Error);
+        Assert.Contains("refuses this admin token", (await SucceedAsync("a", old, "join", "-")).Error);
+        Assert.Empty((await SucceedAsync("a", renewed, "join", "-", "--update")).Error);
+    }
+
     [Theory]
     [InlineData("""{ "diststore": { "Cluster": { "Join": ["a", /* 2 */ "b"], }, }, }""", "a,b")]
     [InlineData("""/* ü */ { "Diststore:Cluster:Join": "a" }""", "a")]
