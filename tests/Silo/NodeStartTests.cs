@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net;
 using System.Net.NetworkInformation;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Hosting;
 using Diststore.Silo.Configuration;
 using Diststore.Silo.Hosting;
@@ -87,7 +88,7 @@ public sealed class NodeStartTests(ITestOutputHelper output)
             $"Https:KeyFile={files.Key.Path}",
         ];
         await WithNodeAsync(
-            node => new StandaloneCluster(node, NullLoggerFactory.Instance),
+            node => new StandaloneCluster(node, NullLoggerFactory.Instance, EventRecorder.None),
             ports,
             settings,
             async _ =>
@@ -138,7 +139,8 @@ public sealed class NodeStartTests(ITestOutputHelper output)
 
     private sealed class UncountedVoter(VoterGroup voters, SiloSettings settings) : Clustering(voters.Register())
     {
-        public override ConfigurationStore Configuration { get; } = new StandaloneConfiguration(settings);
+        public override ConfigurationStore Configuration { get; } =
+            new StandaloneConfiguration(settings, EventRecorder.None);
 
         public override string VoterProblem => "the voter does not count yet";
 
@@ -151,7 +153,8 @@ public sealed class NodeStartTests(ITestOutputHelper output)
         private readonly Clustering _inner = voters.ClusteringOf(0);
         private bool _hasLeft;
 
-        public override ConfigurationStore Configuration { get; } = new StandaloneConfiguration(settings);
+        public override ConfigurationStore Configuration { get; } =
+            new StandaloneConfiguration(settings, EventRecorder.None);
 
         public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
         {

@@ -1,5 +1,6 @@
 using System.Net;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Paxos;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
@@ -48,7 +49,7 @@ internal sealed class VoterGroup : IAsyncDisposable
 
     /// <summary>What a node with one of the voters uses. The group disposes it.</summary>
     public Clustering ClusteringOf(int number) =>
-        new VotersCluster(_voters[number]!, SettingsOf(number), NullLoggerFactory.Instance);
+        new VotersCluster(_voters[number]!, SettingsOf(number), NullLoggerFactory.Instance, EventRecorder.None);
 
     /// <summary>Who answers, as one of the voters sees it.</summary>
     public VoterReport ReportOf(int number) => _voters[number]!.Report;

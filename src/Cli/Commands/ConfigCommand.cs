@@ -20,7 +20,10 @@ internal sealed class ConfigCommand : ConfigurationCommand
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
     };
-    private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Confirm a change that evicts keys, stops writes, or revokes tokens that a file lacks." };
+    private readonly Option<bool> _yes = new("--yes", "-y")
+    {
+        Description = "Confirm a change that evicts keys, stops writes, or revokes tokens that a file lacks.",
+    };
 
     public ConfigCommand(SharedOptions shared)
         : base(

@@ -125,7 +125,7 @@ internal sealed record SettingBody(string Name, string Value, bool IsDefault);
 
 internal sealed record TokenBody(string Name, string Role, string Id, string? Prefix);
 
-// Has exactly one of Set, Create, Revoke and Apply. AllowRevocation is true or null, because an older server refuses it.
+// Has exactly one of Set, Create, Revoke and Apply. AllowRevocation is null unless true: older servers refuse it.
 internal sealed record ConfigurationRequest(
     NewValueBody? Set = null,
     NewTokenBody? Create = null,

@@ -95,7 +95,8 @@ internal static class Founding
         bool isOriginal = own.Version.Number == stored.Version.Number && !own.Version.IsNewerThan(stored.Version);
         bool wins = own.Version.Number > stored.Version.Number || (isOriginal && !own.HasSameContent(stored));
         ClusterConfiguration later = wins ? own : stored;
-        ClusterConfiguration united = later.Apply(new() { Revoked = [.. stored.Revoked.Union(own.Revoked)] });
+        string[] missing = [.. stored.Revoked.Union(own.Revoked).Except(later.Revoked)];
+        ClusterConfiguration united = missing.Length == 0 ? later : later.Apply(new() { Revoked = missing });
         if (united == stored)
         {
             return stored;

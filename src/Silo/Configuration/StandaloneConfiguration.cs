@@ -7,7 +7,8 @@ using Diststore.Silo.Settings;
 namespace Diststore.Silo.Configuration;
 
 /// <summary>The configuration of a process without <c>Cluster:Join</c>. Its file is the only original.</summary>
-internal sealed class StandaloneConfiguration(SiloSettings settings, EventRecorder events) : ConfigurationStore(settings.Configuration)
+internal sealed class StandaloneConfiguration(SiloSettings settings, EventRecorder events)
+    : ConfigurationStore(settings.Configuration)
 {
     // Runs one change at a time, so a hanging disk blocks only one thread.
     private readonly TaskFactory _changes = new(new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);
@@ -16,10 +17,13 @@ internal sealed class StandaloneConfiguration(SiloSettings settings, EventRecord
     /// <summary>
     /// Changes the file, marks it as standalone, and returns its new content. The caller must hold the data directory.
     /// </summary>
-    public static SavedConfiguration ChangeFile(ConfigurationFile file, Func<ClusterConfiguration, ClusterConfiguration> change)
+    public static SavedConfiguration ChangeFile(
+        ConfigurationFile file,
+        Func<ClusterConfiguration, ClusterConfiguration> change
+    )
     {
-        SavedConfiguration saved =
-            file.Read() ?? new(Founding.NextGeneration(ClusterConfiguration.Empty), CopyOrigin.Unknown);
+        SavedConfiguration saved = file.Read()
+            ?? new(Founding.NextGeneration(ClusterConfiguration.Empty), CopyOrigin.Unknown);
         var next = new SavedConfiguration(change(saved.Configuration), saved.Origin with { IsStandalone = true });
         if (next != saved)
         {

@@ -9,7 +9,12 @@ using Diststore.Silo.Voters;
 namespace Diststore.Silo.Membership;
 
 /// <summary>A cluster of several processes. The processes that Cluster:Join lists are the voters.</summary>
-internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings, ILoggerFactory loggers, EventRecorder events)
+internal sealed class VotersCluster(
+    VoterProcess voter,
+    SiloSettings settings,
+    ILoggerFactory loggers,
+    EventRecorder events
+)
     : Clustering(
         voter.Metadata,
         new Roster(() => voter.Report.Own ?? $"{settings.Voter.Endpoint}", settings.Masters.Eligible)

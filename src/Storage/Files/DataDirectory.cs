@@ -30,7 +30,7 @@ public sealed class DataDirectory : IDisposable
     /// <summary>The name of the file with the cluster's configuration. It outlives the store.</summary>
     public const string ConfigurationName = "configuration.json";
 
-    /// <summary>The file with a copy of the configuration that the node has saved outside its present cluster.</summary>
+    /// <summary>The file with a configuration that the node has saved outside its present cluster.</summary>
     public const string SetAsideConfigurationName = "configuration.set-aside.json";
 
     private const string LockName = "diststore.lock";
@@ -194,7 +194,14 @@ public sealed class DataDirectory : IDisposable
     // A data directory without a store may still have these entries: "lost+found" of the file system, "voter" with the
     // cluster metadata, the configuration, and the folder of the quarantined stores.
     private static bool IsForeign(string entry) =>
-        Path.GetFileName(entry) is not ("lost+found" or "voter" or ConfigurationName or SetAsideConfigurationName or QuarantineFolders.FolderName);
+        Path.GetFileName(entry)
+            is not (
+                "lost+found"
+                or "voter"
+                or ConfigurationName
+                or SetAsideConfigurationName
+                or QuarantineFolders.FolderName
+            );
 
     private static DataDirectory Lock(string path)
     {

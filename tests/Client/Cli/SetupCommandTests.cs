@@ -270,7 +270,7 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(settings.Replace($"\"{A}\"", $"\"{A},{B},{C}\""), Read("b", "diststore.json"));
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_revoked_admin_token_is_reported_and_replaces_none_that_works()
     {
         await SucceedAsync("a", "", "init", A, B, C, "--address", A, "--no-tls");

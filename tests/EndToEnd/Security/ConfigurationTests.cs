@@ -53,6 +53,9 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         Assert.Contains("--yes", await RunAsync(gateway.Http, "config apply two", exitCode: 5));
         Assert.Contains("removed the token one", await RunAsync(gateway.Http, "config apply two --yes"));
 
+        Assert.Equal(0, (await _cluster[2].RunAsync(Eventually.Timeout, "--add-admin", new string('a', 64))).ExitCode);
+        await Eventually.TrueAsync(async () => (await RunAsync(all[0], "events")).Contains("admin token aaaaaaaa"));
+
         await all[0].PutUntilDoneAsync("first", "more than the quota", _cluster.Tails);
         Assert.Contains("--yes", await RunAsync(all[2], "config set Data:MaxBytes 10", exitCode: 5));
         await RunAsync(all[2], "config set Data:MaxBytes 10 --yes");

@@ -207,7 +207,12 @@ public sealed class RulesTests
     private static ConfigurationChange Parse(string lines) => ConfigurationText.Parse(lines.Replace(';', '\n'));
 
     // Returns the reason for a refusal, or Allowed.
-    private static string Check(ClusterConfiguration former, ConfigurationChange change, int masters = 2, long bytes = 0)
+    private static string Check(
+        ClusterConfiguration former,
+        ConfigurationChange change,
+        int masters = 2,
+        long bytes = 0
+    )
     {
         ClusterConfiguration next = former.Apply(change);
         Exception? refusal = Record.Exception(() => ConfigurationChanger.Check(change, former, next, masters, bytes));

@@ -332,7 +332,13 @@ public sealed class StoreTests : IAsyncLifetime
         {
             var metadata = new MetadataClient(voter, static () => [RecordingVoter.Address], TimeProvider.System);
             Task<FoundingOffer[]> offers = Task.FromResult<FoundingOffer[]>([settings.Voter.ReadOffer()]);
-            var store = new VotersConfiguration(metadata, () => offers, settings, EventRecorder.None, NullLogger.Instance);
+            var store = new VotersConfiguration(
+                metadata,
+                () => offers,
+                settings,
+                EventRecorder.None,
+                NullLogger.Instance
+            );
             await store.LoadAsync(Assert.Fail, CancellationToken.None);
             return store;
         }

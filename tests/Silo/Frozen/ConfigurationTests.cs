@@ -37,7 +37,9 @@ public sealed class ConfigurationTests
     {
         if (FrozenFiles.IsRecording)
         {
-            new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(new(Sample, new CopyOrigin(["a:12111"])));
+            new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(
+                new(Sample, new CopyOrigin(["a:12111"]))
+            );
         }
 
         using TempDirectory copy = FrozenFiles.Copy("configuration");

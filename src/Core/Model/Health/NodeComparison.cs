@@ -28,7 +28,8 @@ internal static class NodeComparison
         PingReply? primary = all.FirstOrDefault(static node => node.Role == NodeRole.Primary);
         long primaryDataBytes = primary?.Details.LiveBytes ?? 0;
         // medianNode is null only if there are no replies, and the lambda then never runs.
-        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes, quota)).Concat(WarnOfOnlyVoter(all));
+        return all.SelectMany(node => WarningsOf(node, medianNode!, primaryDataBytes, quota))
+            .Concat(WarnOfOnlyVoter(all));
     }
 
     /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
@@ -44,7 +45,12 @@ internal static class NodeComparison
         return offset.Duration() > MaxClockOffset;
     }
 
-    private static IEnumerable<string> WarningsOf(PingReply node, PingReply medianNode, long primaryDataBytes, long quota)
+    private static IEnumerable<string> WarningsOf(
+        PingReply node,
+        PingReply medianNode,
+        long primaryDataBytes,
+        long quota
+    )
     {
         string[] reported = node.Details.Warnings ?? [];
         IEnumerable<string> found = Compare(node, medianNode, primaryDataBytes, quota);

@@ -86,7 +86,12 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
             (null, null, null, { } file) => ConfigurationText.Parse(file) with { Kept = [.. kept.OfType<string>()] },
             _ => throw new ConfigurationException("The body takes exactly one of set, create, revoke and apply."),
         };
-        return change with { AllowsEviction = body.AllowEviction, AllowsRevocation = body.AllowRevocation, RequestedBy = caller?.Name };
+        return change with
+        {
+            AllowsEviction = body.AllowEviction,
+            AllowsRevocation = body.AllowRevocation,
+            RequestedBy = caller?.Name,
+        };
     }
 
     // Otherwise a mistyped id would look like a revocation.
