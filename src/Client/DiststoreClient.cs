@@ -543,6 +543,7 @@ public class DiststoreClient : IDisposable
         handler.UseProxy = handler.Proxy is not null;
         handler.AllowAutoRedirect = false;
         handler.UseCookies = false;
+        ConnectLimit.Apply(handler, options.TimeProvider);
         return handler;
     }
 }

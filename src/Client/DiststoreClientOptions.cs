@@ -45,7 +45,11 @@ public sealed class DiststoreClientOptions
     /// </remarks>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>The time to wait for a connection. The default is 2 seconds.</summary>
+    /// <summary>The time to open a connection, including its TLS handshake. The default is 2 seconds.</summary>
+    /// <remarks>
+    /// The client opens 16 connections to an address at a time, and this time begins after the wait for that. There is
+    /// no such limit if <see cref="ConfigureHandler"/> sets a proxy, a connect callback or a stream filter.
+    /// </remarks>
     public TimeSpan ConnectTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>The delay before the first retry. It doubles with each retry. The default is 50 milliseconds.</summary>
