@@ -85,6 +85,14 @@ internal static class ClientPorts
                     ),
             }
         );
+        listen.Use(static next =>
+            connection =>
+            {
+                NewConnection asNew = connection.Features.GetRequiredFeature<TrackedConnection>().AsNew;
+                asNew.Owner.FinishHandshake(asNew);
+                return next(connection);
+            }
+        );
         listen.UseCloseNotify();
 
         async Task<bool> TryAdmitAsync(NewConnectionPipe pipe)

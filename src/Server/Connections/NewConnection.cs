@@ -28,6 +28,9 @@ internal sealed class NewConnection(NewConnections owner, NewConnections.Address
     /// <summary>True while the connection waits for its TLS handshake. Meanwhile it cannot be stalled.</summary>
     public bool IsQueued { get; set; }
 
+    /// <summary>True after the TLS handshake. A pool may authenticate much later, at the first use.</summary>
+    public bool HasFinishedHandshake { get; set; }
+
     /// <summary>Adds to <see cref="Bytes"/>. Takes no lock if the connection is no longer new.</summary>
     public void Charge(long bytes)
     {

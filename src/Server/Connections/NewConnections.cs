@@ -26,8 +26,11 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
     /// </summary>
     public const int MaxUnqueued = 4096;
 
-    // A client that is slower than the server must still finish these before they count as stalled.
-    private const int MaxHandshakesPerAddress = 64;
+    /// <summary>
+    /// The maximum number of running handshakes of one address. A client that is slower than the server must still
+    /// finish these before they count as stalled.
+    /// </summary>
+    public const int MaxHandshakesPerAddress = 64;
 
     private const int LongRequestBytes = 32 * 1024; // of memory, which 4 KiB of input need
 
@@ -145,18 +148,25 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
 
     /// <summary>
     /// Returns false while too many handshakes run. Otherwise those of a slow client would evict each other. Together,
-    /// they get half of the memory that other connections leave, but each address gets at least one.
+    /// they get half of the memory that other connections leave, but each address gets at least one. A finished
+    /// handshake only takes memory. Once it has stalled, a further one may evict it.
     /// </summary>
     public bool HasRoomForHandshake(NewConnection connection)
     {
         lock (_lock)
         {
             long stalledBefore = StalledBefore();
-            IEnumerable<NewConnection> running = _withTls.Where(other => !IsStalled(other, stalledBefore));
+            IEnumerable<NewConnection> recent = _withTls.Where(other => !IsStalled(other, stalledBefore));
+            IEnumerable<NewConnection> running = recent.Where(static other => !other.HasFinishedHandshake);
             long bytesWithoutTls = _bytes - _withTls.Sum(static other => other.Bytes);
-            bool hasMemory = running.Sum(static other => other.Bytes) < (maxBytes - bytesWithoutTls) / 2;
-            int ofAddress = running.Count(other => other.Address == connection.Address);
-            return ofAddress < (hasMemory ? MaxHandshakesPerAddress : 1);
+            long finishedBytes = recent.Sum(static other => other.HasFinishedHandshake ? other.Bytes : 0);
+            long neededBytes = running.Sum(static other => other.Bytes) + TlsBytes;
+            if (neededBytes > (maxBytes - bytesWithoutTls - finishedBytes) / 2)
+            {
+                return !recent.Any(other => other.Address == connection.Address);
+            }
+
+            return running.Count(other => other.Address == connection.Address) < MaxHandshakesPerAddress;
         }
     }
 
@@ -174,6 +184,15 @@ internal sealed class NewConnections(long maxBytes, TimeProvider time)
         }
 
         Charge(connection, TlsBytes);
+    }
+
+    /// <summary>Lets another handshake of the same address begin. The connection keeps its memory for TLS.</summary>
+    public void FinishHandshake(NewConnection connection)
+    {
+        lock (_lock)
+        {
+            connection.HasFinishedHandshake = true;
+        }
     }
 
     private static bool IsStalled(NewConnection connection, long stalledBefore) =>

@@ -3,6 +3,7 @@ using System.IO.Pipelines;
 using System.Net;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
+using Diststore.Server.Settings;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Connections;
@@ -149,6 +150,49 @@ public sealed class NewConnectionsTests
         Assert.Empty(_evicted);
     }
 
+    [Fact]
+    public void A_pool_of_450_silent_connections_neither_waits_nor_is_evicted_with_the_default_memory()
+    {
+        var connections = new NewConnections(new ServerOptions().MaxClientMemory / 8, _time);
+        for (int i = 0; i < 450; i++)
+        {
+            NewConnection pooled = connections.Add(client: null, maxCount: 10_000, () => _evicted.Add("pooled"));
+            Assert.True(connections.HasRoomForHandshake(pooled), $"connection {i} waits");
+            ShakeHands(pooled).Charge(4096); // the messages of the handshake
+        }
+
+        Assert.Empty(_evicted);
+    }
+
+    [Fact]
+    public void Finished_handshakes_that_fill_the_memory_delay_their_address_until_they_stall()
+    {
+        for (int i = 0; i < 7; i++)
+        {
+            ShakeHands(Add("a finished"));
+        }
+
+        Assert.False(_connections.HasRoomForHandshake(Add("a")));
+        Assert.True(_connections.HasRoomForHandshake(Add("b")));
+        _time.Advance(ClientAccount.StallThreshold);
+        Assert.True(_connections.HasRoomForHandshake(Add("a")));
+
+        ShakeHands(Add("a next"));
+        ShakeHands(Add("a next"));
+        Assert.Equal(["a finished", "a finished"], _evicted);
+    }
+
+    [Fact]
+    public void The_first_command_after_a_handshake_is_no_long_request()
+    {
+        NewConnection[] pool = [.. Enumerable.Range(0, 8).Select(i => ShakeHands(Add($"a{i}")))];
+
+        pool[0].Charge(400);
+
+        Assert.NotEmpty(_evicted);
+        Assert.DoesNotContain("a0", _evicted);
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
@@ -171,6 +215,13 @@ public sealed class NewConnectionsTests
         Assert.False(await waiting.WaitAsync(Eventually.Timeout));
         _time.AdvanceSeconds(1);
         Assert.True(await queue.TryWaitAsync(new Client(Add("a")).Transport).WaitAsync(Eventually.Timeout));
+    }
+
+    private static NewConnection ShakeHands(NewConnection connection)
+    {
+        connection.Owner.BeginHandshake(connection);
+        connection.Owner.FinishHandshake(connection);
+        return connection;
     }
 
     // The first letter of the name chooses the address.

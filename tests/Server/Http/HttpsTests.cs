@@ -166,6 +166,22 @@ public sealed class HttpsTests : IDisposable
         Array.ForEach(others, static other => other.Dispose());
     }
 
+    // The clock moves only for the rate of handshakes, so no connection stalls.
+    [Fact, Trait("Category", "long")]
+    public async Task Silent_connections_do_not_hold_up_the_next_handshake_of_their_address()
+    {
+        await using TestServer server = await TestServer.StartAsync(time: _time, certificates: _folder.Open());
+        List<SslStream> pool = [];
+        while (pool.Count <= NewConnections.MaxHandshakesPerAddress)
+        {
+            _time.Advance(TimeSpan.FromSeconds(1) / ClientPorts.HandshakesPerCore);
+            pool.Add(await _authority.ConnectAsync(server));
+        }
+
+        Assert.Equal(404, await GetAsync(pool[0]));
+        pool.ForEach(static stream => stream.Dispose());
+    }
+
     [Fact]
     public async Task A_handshake_has_a_limited_time()
     {
