@@ -74,16 +74,17 @@ static async Task StartAsync(WebApplication app, GatewaySettings settings)
     catch (Exception exception) when (exception is IOException or SocketException)
     {
         const string SettingNames =
-            "Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port";
+            "Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port, "
+            + "Diststore:Http:HealthPort";
         throw new ConfigurationException($"cannot listen: {exception.Message} Check {SettingNames}.");
     }
 }
 
 static string Banner(WebApplication app, GatewaySettings settings, string? warning)
 {
-    // Kestrel lists the ports for Redis as URLs too, after those for HTTP.
+    // Kestrel lists the ports for health checks and for Redis as URLs too, after those of the HTTP API.
     int redisUrls = settings.RedisPorts.Count() * settings.WithLoopback(settings.RedisAddress).Count;
-    string urls = string.Join(' ', app.Urls.SkipLast(redisUrls));
+    string urls = string.Join(' ', app.Urls.SkipLast(settings.HealthAddresses.Count + redisUrls));
     string banner =
         $"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, "
         + $"cluster '{settings.Cluster.Id}'. Ctrl-C stops it.";

@@ -9,6 +9,7 @@ internal static class SettingBounds
     public static IReadOnlyList<(string Name, string Least, string Greatest)> Silo { get; } =
     [
         ("Http:Port", "1", "65535"),
+        ("Http:HealthPort", "0", "65535"),
         ("Https:Port", "1", "65535"),
         ("Silo:Port", "1", "65535"),
         ("Silo:GatewayPort", "1", "65535"),
@@ -39,6 +40,7 @@ internal static class SettingBounds
     public static IReadOnlyList<(string Name, string Least, string Greatest)> Gateway { get; } =
     [
         ("Http:Port", "0", "65535"),
+        ("Http:HealthPort", "0", "65535"),
         ("Https:Port", "0", "65535"),
         ("LocalCache:MaxBytes", "0", "1024 GiB"),
         .. Silo.Where(static setting =>

@@ -169,6 +169,12 @@ public sealed class SettingsTests
         );
     }
 
+    [Theory]
+    [InlineData("0", 0)]
+    [InlineData("9000", 9001)]
+    public void The_second_node_has_the_next_health_port_if_one_is_set(string first, int second) =>
+        Assert.Equal(second, SiloSettings.Read(Configuration(("Http:HealthPort", first)), 2)[1].Http.HealthPort);
+
     [Fact]
     public void Names_are_case_insensitive()
     {

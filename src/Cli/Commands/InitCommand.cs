@@ -119,7 +119,7 @@ internal sealed class InitCommand : SetupCommand
         {
             throw new UsageException(
                 "--print takes three or five addresses. "
-                    + "--address, --name, --http-port and --https-port belong to each machine's join"
+                    + "--address, --name, --http-port, --https-port and --health-port belong to each machine's join"
             );
         }
 

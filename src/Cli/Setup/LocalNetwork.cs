@@ -62,6 +62,12 @@ internal static class LocalNetwork
             }
         }
 
+        foreach (string address in addresses)
+        {
+            const string Advice = "Stop the program that uses it, or choose another port with --health-port";
+            RequireFree(address, settings.PortOf("Http:HealthPort"), SocketType.Stream, Advice);
+        }
+
         if (!settings.IsGateway)
         {
             const string Advice = "Stop the program that uses it, because the nodes need this port";

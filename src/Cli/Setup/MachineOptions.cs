@@ -34,6 +34,12 @@ internal sealed class MachineOptions
         HelpName = "PORT",
     };
 
+    private readonly Option<ushort?> _healthPort = new("--health-port")
+    {
+        Description = "A port without TLS for the health checks of a load balancer. Default: none.",
+        HelpName = "PORT",
+    };
+
     private readonly Option<bool> _noTls = new("--no-tls")
     {
         Description =
@@ -53,14 +59,16 @@ internal sealed class MachineOptions
         HelpName = "PORT",
     };
 
-    public Symbol[] All => [_address, _name, _httpPort, _httpsPort, _redisPort, _redisLocalCachePort, _noTls];
+    public Symbol[] All =>
+        [_address, _name, _httpPort, _httpsPort, _healthPort, _redisPort, _redisLocalCachePort, _noTls];
 
     /// <summary>True if an option is given that a join file cannot carry.</summary>
     public bool NamesMachine(ParseResult parsed) =>
         parsed.GetValue(_address) is not null
         || parsed.GetValue(_name) is not null
         || parsed.GetValue(_httpPort) is not null
-        || parsed.GetValue(_httpsPort) is not null;
+        || parsed.GetValue(_httpsPort) is not null
+        || parsed.GetValue(_healthPort) is not null;
 
     public bool UsesTls(ParseResult parsed) => !parsed.GetValue(_noTls);
 
@@ -130,6 +138,11 @@ internal sealed class MachineOptions
                 ["PlainClients"] = requiresTls ? "Loopback" : "Anywhere",
             },
         };
+        if (parsed.GetValue(_healthPort) is { } healthPort)
+        {
+            sections["Http"]!["HealthPort"] = healthPort;
+        }
+
         if (file.AdminToken is not null)
         {
             sections["Security"]!["TokensFile"] = folder.TokensPath;
@@ -154,6 +167,7 @@ internal sealed class MachineOptions
             (_name, "Node:Name"),
             (_httpPort, "Http:Port"),
             (_httpsPort, "Https:Port"),
+            (_healthPort, "Http:HealthPort"),
             (_redisPort, "Redis:Port"),
             (_redisLocalCachePort, "Redis:LocalCachePort"),
         ];

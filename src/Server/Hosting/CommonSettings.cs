@@ -112,6 +112,9 @@ public abstract record CommonSettings
     /// <summary>The addresses of <c>Http:Port</c>; none if all clients need TLS.</summary>
     public IReadOnlyList<IPAddress> PlainHttpAddresses => [.. WithLoopback(HttpAddress).Where(AllowsPlainClients)];
 
+    /// <summary>The addresses of <c>Http:HealthPort</c>; none if it is not set.</summary>
+    public IReadOnlyList<IPAddress> HealthAddresses => Http.HealthPort == 0 ? [] : WithLoopback(HttpAddress);
+
     /// <summary>
     /// The address of the Redis ports. If no access tokens are set, the ports listen only on a loopback address,
     /// because attackers scan the internet for open Redis ports.
@@ -214,7 +217,7 @@ public abstract record CommonSettings
         http.RequeuesPops = Redis.RequeuePops;
     }
 
-    /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>
+    /// <summary>Serves the HTTP API from a host, with and without TLS as set, and the port for health checks.</summary>
     public void Listen(WebApplicationBuilder builder)
     {
         builder.ListenOn(PlainHttpAddresses, Http.Port);
@@ -222,6 +225,8 @@ public abstract record CommonSettings
         {
             builder.ListenOn(WithLoopback(HttpAddress), Https.Port, Certificate);
         }
+
+        HealthPort.Listen(builder, HealthAddresses, Http.HealthPort);
     }
 
     /// <summary>Serves the Redis protocol from a host that has the HTTP API, on the ports that are set.</summary>

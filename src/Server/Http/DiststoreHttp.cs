@@ -179,6 +179,7 @@ public static class DiststoreHttp
     {
         IServiceProvider services = app.Services;
         app.Lifetime.ApplicationStopping.Register(services.GetRequiredService<ConnectionLimit>().OnStopping);
+        HealthPort.Use(app, isReady: () => services.GetRequiredService<INodeAccess>().NotReadyReason is null);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<TrackingMiddleware>();
@@ -199,6 +200,7 @@ public static class DiststoreHttp
     /// <param name="reason">Returns the reason for the outage. Called from any thread.</param>
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
+        HealthPort.Use(app, isReady: static () => false);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<RequestCheckMiddleware>();

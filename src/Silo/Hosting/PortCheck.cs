@@ -19,6 +19,11 @@ internal static class PortCheck
             CheckPort(settings, "Http:Port", settings.Http.Port, SocketType.Stream, address);
         }
 
+        foreach (IPAddress address in settings.HealthAddresses)
+        {
+            CheckPort(settings, "Http:HealthPort", settings.Http.HealthPort, SocketType.Stream, address);
+        }
+
         if (settings.Certificate is not null)
         {
             CheckClientPort(settings, "Https:Port", settings.Https.Port, settings.HttpAddress);

@@ -275,7 +275,11 @@ internal sealed record SiloSettings : CommonSettings
             Node = Node with { Name = name },
             SharedFolder = Path.GetFullPath(Data.Path ?? DataFolder),
             Data = Data with { Path = Path.Combine(Data.Path ?? DataFolder, name) },
-            Http = Http with { Port = Http.Port + index },
+            Http = Http with
+            {
+                Port = Http.Port + index,
+                HealthPort = Http.HealthPort == 0 ? 0 : Http.HealthPort + index,
+            },
             Https = Https with { Port = Https.Port + index },
             Silo = Silo with { Port = Silo.Port + index, GatewayPort = Silo.GatewayPort + index },
             Redis = Redis with
@@ -299,6 +303,11 @@ internal sealed record SiloSettings : CommonSettings
         if (Certificate is not null)
         {
             ports.Add(("Https:Port", Https.Port));
+        }
+
+        if (Http.HealthPort != 0)
+        {
+            ports.Add(("Http:HealthPort", Http.HealthPort));
         }
 
         if (Cluster.Join.Count > 0)

@@ -120,6 +120,7 @@ public sealed class SetupCommandTests : IDisposable
         redis.Start();
         await FailAsync("a", "", "port 6379 of 127.3.1.1.*another port with --redis-port$", "init", A);
         await FailAsync("a", "", "another port with --https-port$", "init", A, "--https-port", "6379");
+        await FailAsync("a", "", "with --health-port$", "init", A, "--redis-port", "6390", "--health-port", "6379");
         await SucceedAsync("a", "", "init", A, "--redis-port", "6390");
         Assert.Equal(6390, JoinFile.Parse(await JoinFileAsync()).RedisPort);
     }

@@ -9,9 +9,6 @@ using Diststore.Server.Http;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting.Server;
-using Microsoft.AspNetCore.Hosting.Server.Features;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -27,10 +24,7 @@ public sealed class TestServer : IAsyncDisposable
         _app = app;
         Log = log;
         Store = store;
-        string address = app
-            .Services.GetRequiredService<IServer>()
-            .Features.GetRequiredFeature<IServerAddressesFeature>()
-            .Addresses.Single();
+        string address = app.Urls.First();
         Port = new Uri(address).Port;
         Client = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri(address) };
     }
@@ -47,6 +41,9 @@ public sealed class TestServer : IAsyncDisposable
 
     public int Port { get; }
 
+    /// <summary>The port for health checks, if the server has one.</summary>
+    public int PortForHealth => new Uri(_app.Urls.ElementAt(1)).Port;
+
     public HttpClient Client { get; }
 
     /// <summary>Starts a server. With <paramref name="outage"/>, the reason why its node is down.</summary>
@@ -55,7 +52,8 @@ public sealed class TestServer : IAsyncDisposable
         TimeProvider? time = null,
         CertificateFiles? certificates = null,
         string? outage = null,
-        Action<WebApplication>? addRoutes = null
+        Action<WebApplication>? addRoutes = null,
+        bool hasHealthPort = false
     )
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
@@ -72,6 +70,7 @@ public sealed class TestServer : IAsyncDisposable
             services.GetRequiredService<IRequestStats>()
         ));
         builder.ListenOn([IPAddress.Loopback], 0, certificates);
+        HealthPort.Listen(builder, hasHealthPort ? [IPAddress.Loopback] : [], port: 0);
         var store = new FakeStore();
         builder
             .Services.AddSingleton<IClusterEvents>(store)

@@ -11,6 +11,7 @@ public sealed class BoundsTests
     private static readonly string[] Excluded =
     [
         "Http:Port",
+        "Http:HealthPort",
         "Redis:Port",
         "Redis:LocalCachePort",
         "Silo:Port",

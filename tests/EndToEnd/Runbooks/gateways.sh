@@ -2,7 +2,7 @@
 # Sourced by run.sh. Tests the gateways and the HAProxy of docs/runbooks/connect-programs.md, with clients on web.
 
 silence=55 # seconds; Debian's own haproxy.cfg closes a silent connection after 50
-failover=15 # seconds; the page says about five, and a busy machine needs more
+failover=18 # seconds; the page says about eight, and a busy machine needs more
 
 # proxy_redis SECONDS ARGUMENT... and proxy_http SECONDS PATH OPTION...: send a request through HAProxy, with a timeout.
 proxy_redis() { on web REDISCLI_AUTH="$token" timeout "$1" redis-cli -e --tls "${trust[@]}" -h "${address[proxy]}" "${@:2}"; }

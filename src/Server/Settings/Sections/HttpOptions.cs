@@ -12,6 +12,11 @@ public sealed record HttpOptions
     [Range(0, IPEndPoint.MaxPort)]
     public int Port { get; set; } = 8181;
 
+    /// <summary>A port without TLS that answers only health checks. Clients cannot crowd it.</summary>
+    /// <value>a port, or 0 for none</value>
+    [Range(0, IPEndPoint.MaxPort)]
+    public int HealthPort { get; set; }
+
     /// <summary>
     /// Hosts that requests may name besides Node:Address; others get 421. Behind a proxy, add the public host.
     /// </summary>
