@@ -123,6 +123,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <summary>A free port for a gateway on 127.0.0.1.</summary>
     public int GatewayPort { get; }
 
+    /// <summary>The settings with which a gateway joins this cluster.</summary>
+    public IReadOnlyList<string> GatewaySettings => _gatewaySettings;
+
     /// <summary>The port on which each silo accepts others.</summary>
     public int SiloPort { get; }
 
