@@ -179,7 +179,7 @@ public sealed partial class RetryTests
         RetryInfo first = await retry.Task.WaitAsync(Eventually.Timeout);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => put);
-        Assert.Equal("The connection could not be opened in time.", first.Reason);
+        Assert.Equal(ConnectLimit.TimeoutText, first.Reason);
         Assert.True(first.IsTimeout);
     }
 

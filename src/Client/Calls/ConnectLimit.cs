@@ -15,7 +15,7 @@ internal sealed class ConnectLimit(TimeSpan timeout, TimeProvider time)
 {
     public const int MaxPerAddress = 16;
 
-    private const string TimeoutText = "A connection could not be established within the ConnectTimeout.";
+    public const string TimeoutText = "A connection could not be established within the ConnectTimeout.";
 
     private readonly ConcurrentDictionary<DnsEndPoint, Slots> _addresses = new();
     private readonly ConditionalWeakTable<HttpRequestMessage, Connect> _connects = [];

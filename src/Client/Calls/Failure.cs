@@ -129,7 +129,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
 
         if (!isTimeout && IsConnectTimeout(error))
         {
-            return Create(FailureKind.NotSent, "The connection could not be opened in time.", error);
+            return Create(FailureKind.NotSent, ConnectLimit.TimeoutText, error);
         }
 
         if (!mayHaveArrived)
@@ -159,9 +159,13 @@ internal sealed record Failure(FailureKind Kind, string Text)
             new(kind, text) { Cause = cause, IsTimeout = isTimeout };
     }
 
-    /// <summary>Recognizes the exceptions of <see cref="SocketsHttpHandler.ConnectTimeout"/>.</summary>
+    /// <summary>Recognizes the timeouts of <see cref="ConnectLimit"/>, and those of a handler without it.</summary>
     public static bool IsConnectTimeout(Exception? error) =>
-        error is OperationCanceledException { InnerException: TimeoutException };
+        error switch
+        {
+            HttpRequestException { InnerException: TimeoutException } http => IsConnectError(http.HttpRequestError),
+            _ => error is OperationCanceledException { InnerException: TimeoutException },
+        };
 
     private static bool IsConnectError(HttpRequestError error) =>
         error
