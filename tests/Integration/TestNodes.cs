@@ -42,7 +42,11 @@ internal sealed class TestNodes : IAsyncDisposable
     private static readonly TimeSpan PatientReplyTimeout = TimeSpan.FromSeconds(4);
 
     private readonly int _multicastPort = Ports.Free(1, [IPAddress.Loopback])[0];
-    private readonly StandaloneCluster _clustering = new(new SiloSettings(), NullLoggerFactory.Instance);
+    private readonly StandaloneCluster _clustering = new(
+        new SiloSettings(),
+        NullLoggerFactory.Instance,
+        EventRecorder.None
+    );
     private readonly NodeSettings _settings;
     private readonly Action<ISiloBuilder>? _configure;
     private readonly int _maxValueBytes;
