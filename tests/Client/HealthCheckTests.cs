@@ -10,6 +10,7 @@ namespace Diststore.Client.Tests;
 public sealed class HealthCheckTests : IAsyncLifetime
 {
     private readonly Network _network = new();
+    private readonly TestTime _time = new(); // on a busy machine, a real clock would end the check's calls
     private DiststoreTestNode _node = null!;
     private ServiceProvider _services = null!;
 
@@ -19,8 +20,10 @@ public sealed class HealthCheckTests : IAsyncLifetime
         var services = new ServiceCollection();
         services.AddLogging();
         services.AddDiststoreClient(options =>
-            options.AddAddresses($"{_node.Address}").CreateHandler = _network.Connect
-        );
+        {
+            options.AddAddresses($"{_node.Address}").CreateHandler = _network.Connect;
+            options.TimeProvider = _time;
+        });
         services.AddHealthChecks().AddDiststore(timeout: TimeSpan.FromSeconds(30));
         _services = services.BuildServiceProvider();
     }
@@ -97,7 +100,9 @@ public sealed class HealthCheckTests : IAsyncLifetime
     {
         _network.IsDown = true;
 
-        HealthReportEntry result = await CheckAsync();
+        Task<HealthReportEntry> check = CheckAsync();
+        await _time.AdvanceUntilAsync(() => Task.FromResult(check.IsCompleted));
+        HealthReportEntry result = await check;
 
         Assert.Equal(HealthStatus.Unhealthy, result.Status);
         Assert.StartsWith("Strong reads do not work: ", result.Description, StringComparison.Ordinal);

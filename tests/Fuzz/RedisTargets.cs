@@ -102,7 +102,7 @@ internal static class RedisTargets
     }
 
     private static KeySpace NewKeySpace() =>
-        new([], DateTimeOffset.UnixEpoch.AddYears(50), TimeProvider.System, new Random(0))
+        new([], DateTimeOffset.UnixEpoch.AddYears(50), AwakeTime.Clock, new Random(0))
         {
             Store = new MemoryStore(Guid.Empty, TimeProvider.System).OpenSnapshot(),
         };
