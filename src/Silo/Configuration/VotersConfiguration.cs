@@ -24,7 +24,7 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
     private readonly Func<Task<FoundingOffer[]>> _askFounders;
     private readonly ConfigurationFile _file;
     private readonly CopyOrigin _origin;
-    private readonly string[] _otherFounders;
+    private readonly Func<string> _ownAddress;
     private readonly EventRecorder _events;
     private readonly ILogger _logger;
     private readonly SingleFlight<string?> _fetches;
@@ -38,12 +38,14 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
 
     /// <param name="metadata">The client through which this process reads the cluster metadata.</param>
     /// <param name="askFounders">Returns the offers of all nodes of <c>Cluster:Join</c>, or throws.</param>
+    /// <param name="ownAddress">Returns the address of this process as the voters know it, maybe a host name.</param>
     /// <param name="settings">The settings of this process.</param>
     /// <param name="events">Records the changes that no request to a node has made.</param>
     /// <param name="logger">The log.</param>
     public VotersConfiguration(
         MetadataClient metadata,
         Func<Task<FoundingOffer[]>> askFounders,
+        Func<string> ownAddress,
         SiloSettings settings,
         EventRecorder events,
         ILogger logger
@@ -54,7 +56,7 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         _askFounders = askFounders;
         _file = settings.ConfigurationFile;
         _origin = new CopyOrigin([.. settings.Voter.JoinAddresses]);
-        _otherFounders = [.. _origin.Join.Except([$"{settings.Voter.Endpoint}"])];
+        _ownAddress = ownAddress;
         _events = events;
         _logger = logger;
         _fetches = new SingleFlight<string?>(FetchAsync);
@@ -194,7 +196,8 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
             return Current;
         }
 
-        return _saved is { } saved && Founding.IsOfCluster(saved, stored, _otherFounders) ? saved.Configuration : null;
+        IEnumerable<string> otherFounders = _origin.Join.Except([_ownAddress()]);
+        return _saved is { } saved && Founding.IsOfCluster(saved, stored, otherFounders) ? saved.Configuration : null;
     }
 
     private void OnMetadataRead(MetadataValue value)

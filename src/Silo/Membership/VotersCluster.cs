@@ -14,18 +14,21 @@ internal sealed class VotersCluster(
     SiloSettings settings,
     ILoggerFactory loggers,
     EventRecorder events
-)
-    : Clustering(
-        voter.Metadata,
-        new Roster(() => voter.Report.Own ?? $"{settings.Voter.Endpoint}", settings.Masters.Eligible)
-    )
+) : Clustering(voter.Metadata, new Roster(() => OwnAddressOf(voter, settings), settings.Masters.Eligible))
 {
     private readonly RestartPermitMonitor _permit = new(voter.Metadata, TimeProvider.System);
 
     public override IReadOnlyList<string> Warnings => _permit.Warnings;
 
     public override VotersConfiguration Configuration { get; } =
-        new(voter.Metadata, voter.AskFoundersAsync, settings, events, loggers.CreateLogger<ConfigurationStore>());
+        new(
+            voter.Metadata,
+            voter.AskFoundersAsync,
+            () => OwnAddressOf(voter, settings),
+            settings,
+            events,
+            loggers.CreateLogger<VotersConfiguration>()
+        );
 
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 
@@ -58,4 +61,7 @@ internal sealed class VotersCluster(
         await Configuration.DisposeAsync();
         await voter.DisposeAsync();
     }
+
+    private static string OwnAddressOf(VoterProcess voter, SiloSettings settings) =>
+        voter.Report.Own ?? $"{settings.Voter.Endpoint}";
 }

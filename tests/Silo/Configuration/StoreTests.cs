@@ -29,6 +29,7 @@ public sealed class StoreTests : IAsyncLifetime
     private readonly int[] _ports = Ports.Free(3, [IPAddress.Loopback]);
     private readonly List<Process> _running = [];
     private readonly ConcurrentQueue<EventDraft> _events = [];
+    private string _host = "127.0.0.1"; // in Cluster:Join
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -162,6 +163,27 @@ public sealed class StoreTests : IAsyncLifetime
         Assert.Equal(EventLevel.Warning, warning.Level);
         Assert.EndsWith(_folder["1/configuration.set-aside.json"], warning.Detail);
         Assert.Contains("1 KiB", await File.ReadAllTextAsync(_folder["1/configuration.set-aside.json"]));
+    }
+
+    [Theory]
+    [InlineData("127.0.0.1")]
+    [InlineData("localhost")]
+    public async Task The_replacement_of_a_voter_changes_nothing_after_it_has_listed_only_itself(string host)
+    {
+        _host = host;
+        Process[] nodes = await StartAsync(Both, Both, Both);
+        ClusterConfiguration production = await nodes[1].ChangeAsync(Create("shop"));
+        await StopAsync(nodes[0]);
+        Directory.Delete(nodes[0].Settings.DataPath, recursive: true);
+        Process trial = await StartOneAsync(0, Both, join: [0]);
+        await trial.ChangeAsync(Revoke("old") with { Settings = Quota("1 KiB") });
+        await StopAsync(trial);
+        Directory.Delete(_folder["0/voter"], recursive: true);
+
+        await StartOneAsync(0, Both, join: [0, 1, 2]);
+
+        await nodes[1].LoadAsync();
+        Assert.Equal(production.ToJson(), nodes[1].Copy.Current.ToJson());
     }
 
     [Fact]
@@ -335,6 +357,7 @@ public sealed class StoreTests : IAsyncLifetime
             var store = new VotersConfiguration(
                 metadata,
                 () => offers,
+                static () => RecordingVoter.Address,
                 settings,
                 EventRecorder.None,
                 NullLogger.Instance
@@ -387,7 +410,7 @@ public sealed class StoreTests : IAsyncLifetime
     // Takes the numbers of the processes of Cluster:Join.
     private async Task<Process> OpenOneAsync(int number, string own, int[] join)
     {
-        string addresses = string.Join(',', join.Select(founder => $"127.0.0.1:{_ports[founder]}"));
+        string addresses = string.Join(',', join.Select(founder => $"{_host}:{_ports[founder]}"));
         SiloSettings settings = SettingsOf(number, $"{own} Cluster:Join={addresses}");
         var events = new EventRecorder(settings.Node.Name, _events.Enqueue);
         var node = new Process(settings, await Clustering.OpenAsync(settings, NullLoggerFactory.Instance, events));
