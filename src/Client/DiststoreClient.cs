@@ -518,7 +518,14 @@ public class DiststoreClient : IDisposable
     }
 
     /// <summary>Uses the bearer token and the certificate files of these options for later calls.</summary>
-    internal void UseCredentialsOf(DiststoreClientOptions changed) => _options.CopyCredentialsFrom(changed);
+    internal void UseCredentialsOf(DiststoreClientOptions changed)
+    {
+        // The addresses stay until a restart, and these servers must not get the token of another cluster.
+        if (!_options.IsOtherCluster(changed.Addresses))
+        {
+            _options.CopyCredentialsFrom(changed);
+        }
+    }
 
     private static PutOptions WithDefaultType(PutOptions? options, string contentType)
     {

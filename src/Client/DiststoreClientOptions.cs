@@ -3,7 +3,7 @@ namespace Diststore.Client;
 /// <summary>Options of a <see cref="DiststoreClient"/>. The client copies the options when it is created.</summary>
 /// <remarks>
 /// A client of <c>AddDiststoreClient</c> or <c>AddDiststore</c> follows its configuration in <see cref="Token"/>,
-/// <see cref="CaFile"/>, <see cref="CertificateFile"/> and <see cref="KeyFile"/>.
+/// <see cref="CaFile"/>, <see cref="CertificateFile"/> and <see cref="KeyFile"/>, unless all its addresses change too.
 /// </remarks>
 public sealed class DiststoreClientOptions
 {
@@ -155,6 +155,10 @@ public sealed class DiststoreClientOptions
         copy.Addresses = [.. Addresses];
         return copy;
     }
+
+    /// <summary>Returns true if there are addresses, and none of them is one of these options.</summary>
+    internal bool IsOtherCluster(IList<Uri> addresses) =>
+        addresses.Count > 0 && !addresses.Any(other => Addresses.Any(own => own.Authority == other.Authority));
 
     /// <summary>Takes the bearer token and the certificate files of other options, while calls may run.</summary>
     /// <remarks>A missing value changes nothing, because a file of settings is empty while it is rewritten.</remarks>

@@ -53,6 +53,21 @@ public sealed class CredentialTests : IDisposable
         Assert.Equal(sent, script.Only.Header("Authorization"));
     }
 
+    [Theory]
+    [InlineData("http://a:1 http://b:1", "Bearer new")]
+    [InlineData("http://b:1", "Bearer old")]
+    public async Task A_server_never_gets_the_token_for_other_addresses(string addresses, string sent)
+    {
+        Script script = new Script().Answers(200);
+        var options = new DiststoreClientOptions { Token = "old", CreateHandler = () => script };
+        using var client = new DiststoreClient(options.AddAddresses("http://a:1"));
+
+        client.UseCredentialsOf(new DiststoreClientOptions { Token = "new" }.AddAddresses(addresses.Split(' ')));
+        await client.GetAsync("k");
+
+        Assert.Equal(sent, script.Only.Header("Authorization"));
+    }
+
     [Fact]
     public async Task A_write_keeps_its_token_for_its_retries()
     {
@@ -78,11 +93,13 @@ public sealed class CredentialTests : IDisposable
     [InlineData(false, null, "new", "Bearer new")]
     [InlineData(true, "code", "new", "Bearer code")]
     [InlineData(true, null, "not valid", "Bearer old")]
+    [InlineData(true, null, "new", "Bearer old", "http://another-cluster:1")]
     public async Task Live_configuration_follows_the_token_of_earlier_sources(
         bool isManager,
         string? inCode,
         string changed,
-        string sent
+        string sent,
+        string? changedAddress = null
     )
     {
         var script = new Script();
@@ -118,6 +135,7 @@ public sealed class CredentialTests : IDisposable
         using var configuration = (IDisposable)builder.Build();
         await watching.Task.WaitAsync(Eventually.Timeout);
 
+        settings.Set("Diststore:Addresses:0", changedAddress);
         settings.Change(changed);
         revoked.SetResult();
         await reconnected.Task.WaitAsync(Eventually.Timeout);

@@ -19,6 +19,7 @@ public sealed class HealthCheckTests : IAsyncLifetime
         _node = await DiststoreTestNode.StartAsync();
         var services = new ServiceCollection();
         services.AddLogging();
+        services.AddSingleton<TimeProvider>(_time);
         services.AddDiststoreClient(options =>
         {
             options.AddAddresses($"{_node.Address}").CreateHandler = _network.Connect;

@@ -52,7 +52,7 @@ public static class DiststoreConfigurationExtensions
             (root as IDisposable)?.Dispose();
         }
 
-        var fromSection = new DiststoreClientOptions();
+        var fromSection = new DiststoreClientOptions { Addresses = [.. options.Client.Addresses] };
         fromSection.CopyCredentialsFrom(options.Client);
         configure?.Invoke(options);
         if (options.LastKnownFile is not null)
@@ -95,9 +95,26 @@ public static class DiststoreConfigurationExtensions
             return provider;
         }
 
+        private static IEnumerable<Uri> FindAddresses(EarlierSources sources)
+        {
+            for (int i = 0; i < DiststoreClientOptions.MaxAddresses; i++)
+            {
+                if (Uri.TryCreate(sources.Find($"{Section}:Addresses:{i}"), UriKind.Absolute, out Uri? address))
+                {
+                    yield return address;
+                }
+            }
+        }
+
         private DiststoreClientOptions Read(EarlierSources sources)
         {
             DiststoreClientOptions client = options.Client.CreateValidatedCopy();
+            Uri[] addresses = [.. FindAddresses(sources)];
+            if (fromSection.IsOtherCluster(addresses))
+            {
+                client.Addresses = addresses;
+            }
+
             client.Token = Current(nameof(client.Token), client.Token, fromSection.Token);
             client.CaFile = Current(nameof(client.CaFile), client.CaFile, fromSection.CaFile);
             client.CertificateFile = Current(
