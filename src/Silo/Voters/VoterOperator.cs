@@ -154,7 +154,12 @@ public sealed class VoterOperator : IDisposable
             MetadataClient metadata = CreateMetadataClient();
             MetadataValue value = await metadata.GetAsync();
             string holder = RestartPermit.HolderOf(value.Get(DocumentKind.RestartPermit));
-            if (holder.Length > 0 && holder != node)
+            if (holder.Length == 0)
+            {
+                return "No node has the restart permit, so nothing was changed.";
+            }
+
+            if (holder != node)
             {
                 throw new ConfigurationException($"Nothing was changed: {holder} has the restart permit, not {node}.");
             }
