@@ -1,6 +1,3 @@
-using System.ComponentModel;
-using System.Security.Authentication;
-
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
@@ -39,9 +36,12 @@ public static class ExceptionText
             AggregateException all => all.InnerExceptions.All(IsExpected),
             TimeoutException or OperationCanceledException or ObjectDisposedException => true,
             IOException or InvalidDataException or UnauthorizedAccessException => true,
-            Win32Exception or HttpRequestException or AuthenticationException => true, // the first includes sockets
-
-            // Diststore and Orleans throw exceptions of their own types on purpose.
-            _ => exception.GetType().Namespace?.StartsWith(nameof(System), StringComparison.Ordinal) == false,
+            _ => IsExpectedNamespace(exception.GetType().Namespace ?? ""),
         };
+
+    // Diststore and Orleans throw exceptions of their own types on purpose. Those of sockets, HTTP and TLS are
+    // recognized by name, because this project must not reference the network's libraries.
+    private static bool IsExpectedNamespace(string name) =>
+        name is "System.Net.Sockets" or "System.Net.Http" or "System.Security.Authentication"
+        || !name.StartsWith("System", StringComparison.Ordinal);
 }

@@ -42,6 +42,7 @@ public sealed class ExceptionTextTests
             new TimeoutException(),
             new TaskCanceledException(),
             new SocketException((int)SocketError.ConnectionRefused),
+            new HttpRequestException("Connection refused"),
             new IOException("No space left on device"),
             new MetadataUnavailableException("1 of 3 voters answers"),
         ];
