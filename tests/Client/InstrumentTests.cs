@@ -78,6 +78,8 @@ public sealed class InstrumentTests
 
         public Collector()
         {
+            // The thread of another test can still run the callback after the services are disposed of.
+            Factory = _services.GetRequiredService<IMeterFactory>();
             _listener.InstrumentPublished = (instrument, listener) =>
             {
                 // Other tests run at the same time, with other meter factories.
@@ -93,7 +95,7 @@ public sealed class InstrumentTests
 
         public List<string> Taken { get; } = [];
 
-        public IMeterFactory Factory => _services.GetRequiredService<IMeterFactory>();
+        public IMeterFactory Factory { get; }
 
         public void Dispose()
         {
