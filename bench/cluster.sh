@@ -300,6 +300,11 @@ cluster_of() { curl -fsS -m 5 "${nodes[$1 - 1]}/v1/cluster"; }
 # named ROLE: prints the number of the node with this role in the view, from /v1/cluster on standard input.
 named() { sed -nE "s/.*\"$1\":\"node-([0-9])\".*/\1/p"; }
 
+# reads_and_misses: prints the counters of a local cache, from /metrics on standard input.
+reads_and_misses() {
+  awk '/^diststore_cache_reads_total/ { reads += $2 } /^diststore_cache_misses_total/ { misses += $2 } END { print reads + 0, misses + 0 }'
+}
+
 # ticks_of PID...: prints the total CPU time of the processes, in ticks of the kernel's clock (getconf CLK_TCK).
 ticks_of() {
   local pid

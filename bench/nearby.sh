@@ -92,10 +92,7 @@ record() {
 }
 
 # cache_counts: prints the reads and the misses of the cache-only node since its start.
-cache_counts() {
-  on program curl -fsS -m 5 "http://$network.4:8184/metrics" | awk '
-    /^diststore_cache_reads_total/ { reads += $2 } /^diststore_cache_misses_total/ { misses += $2 } END { print reads, misses }'
-}
+cache_counts() { on program curl -fsS -m 5 "http://$network.4:8184/metrics" | reads_and_misses; }
 
 # round_trip: prints the median of 100 pings in ms.
 round_trip() {

@@ -27,6 +27,10 @@ const string Usage = """
         and with --percentiles the median and the 99th percentile of the pipelines' times in milliseconds
     Diststore.Load skewed --urls URL,URL,... --masters NAME,NAME [--count N] [--of N] [--reads-per-write N]
         reads --of keys by Zipf's law at node-1, node-2 and so on; prints the shares of local answers, and the fetches per 1,000 reads
+    Diststore.Load hot-keys --server ADDRESS:PORT --primary ADDRESS:PORT --writes zipf|uniform|hottest [--seconds N] [--keys N] [--pipeline N]
+        reads keys by Zipf's law at a local cache port, beside writes at the primary; fails if a read is too old; prints the writes per second
+    Diststore.Load session --get URL [--seconds N]
+        reads 100 unchanged keys in a session of the .NET client, which writes another key ten times a second
     Diststore.Load list --get URL
         lists all keys; prints their number
     Diststore.Load long-keys|large|delete|expire --urls URL,URL,... --count N [--connections N] [--key-bytes N | --bytes N | --in SECONDS]
@@ -61,6 +65,8 @@ try
         "reads" => await Filling.ReadAsync(arguments),
         "redis" => RedisLoad.Run(arguments),
         "skewed" => await SkewedReads.RunAsync(arguments),
+        "hot-keys" => await HotKeys.RunAsync(arguments),
+        "session" => await HotKeys.RunSessionAsync(arguments),
         "list" => await Filling.ListAsync(arguments),
         "long-keys" => await Volume.LongKeysAsync(arguments),
         "large" => await Volume.LargeAsync(arguments),

@@ -5,8 +5,8 @@ using Diststore.Core.Gateways;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Runs the gateway's background work: its links to the nodes, the invalidations of its local cache, and its reports.
-/// If one of these loops fails, the gateway stops.
+/// Runs the gateway's background work: its links to the nodes, the invalidations and refreshes of its local cache,
+/// and its reports. If one of these loops fails, the gateway stops.
 /// </summary>
 internal sealed partial class ClusterConnection(
     NodePool<INodeGrain> nodes,
@@ -38,6 +38,7 @@ internal sealed partial class ClusterConnection(
         await Task.WhenAll(
             WatchAsync(nodes.RunAsync(stoppingToken)),
             WatchAsync(cache.FollowAsync(store, time, stoppingToken)),
+            WatchAsync(store.RefreshCacheAsync(stoppingToken)),
             WatchAsync(reporter.RunAsync(stoppingToken))
         );
     }

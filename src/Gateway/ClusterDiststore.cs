@@ -16,7 +16,7 @@ using Orleans.Serialization;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Turns the requests for data into grain calls. Ordinary gets go to any node, and everything else to the primary.
+/// Turns the requests for data into grain calls. <see cref="CachedReads"/> directs gets, and all else goes to the primary.
 /// <see cref="Router{TNode}"/> chooses the node, and repeats calls. Thread-safe.
 /// </summary>
 internal sealed class ClusterDiststore : IDiststore, IMessageBus
@@ -177,14 +177,17 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
-    ) =>
-        await PollInvalidationsAsync(
-            request with
-            {
-                Wait = request.Wait.AtMost(MaxLongPollWait),
-            },
-            GatewayTimeouts.Read
-        );
+    )
+    {
+        GatewayInvalidationRequest limited = request with { Wait = request.Wait.AtMost(MaxLongPollWait) };
+        GatewayInvalidationReply? reply = await PollInvalidationsAsync(limited, GatewayTimeouts.Read);
+        if (reply is not null)
+        {
+            _localCache?.OnAnnouncing(reply.Page);
+        }
+
+        return reply;
+    }
 
     /// <inheritdoc cref="Router{TNode}.PollInvalidationsAsync"/>
     public Task<GatewayInvalidationReply?> PollInvalidationsAsync(
@@ -192,20 +195,29 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         TimeSpan timeout
     ) => _router.PollInvalidationsAsync(request, node => node.GetGatewayInvalidationsAsync(request), timeout);
 
+    /// <summary>Refreshes the hot keys of the local cache until <paramref name="stopping"/> is cancelled.</summary>
+    public Task RefreshCacheAsync(CancellationToken stopping) =>
+        _localCache is null
+            ? Task.CompletedTask
+            : new CacheRefresher(_localCache, _time, () => _nodes.NodeCount, _cachedReads.RefreshAsync).RunAsync(
+                stopping
+            );
+
     /// <inheritdoc/>
     public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         _router.AskAsync(Destination.Primary, node => node.CallBrokerAsync(request));
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)
+    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options, Destination destination)
     {
         // A batch finds only the entries that its node has itself. Any other key is then read alone.
-        if (options.AcceptsDefaultConsistency && await _batchedReads.SendAsync(key) is { } batched)
+        bool mayBatch = options.AcceptsDefaultConsistency && destination == Destination.AnyNode;
+        if (mayBatch && await _batchedReads.SendAsync(key) is { } batched)
         {
             return batched;
         }
 
-        return await FetchAloneAsync(key, options);
+        return await FetchAloneAsync(key, options, destination);
     }
 
     private async Task<ReadResult?[]> FetchBatchAsync(string[] keys)
@@ -214,14 +226,14 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         return call.Reply ?? [.. Enumerable.Repeat(UnansweredRead, keys.Length)];
     }
 
-    private Task<ReadResult> FetchAloneAsync(string key, ReadOptions options)
+    private Task<ReadResult> FetchAloneAsync(string key, ReadOptions options, Destination destination)
     {
         return _limiters.Reads.RunAsync(ReadAsync, static () => CallLimiters.TooManyReads);
 
         async Task<ReadResult> ReadAsync()
         {
             CallResult<ReadResult> call = await _router.ReadAsync(
-                options.IsStrong ? Destination.Primary : Destination.AnyNode,
+                destination,
                 node => node.GetAsync(key, options),
                 isFinal: static read => read.Outcome != ReadOutcome.Unavailable
             );
@@ -230,14 +242,14 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     }
 
     // Returns results in the order of the keys. They may cover only the first few keys, but at least one.
-    private Task<ReadResult[]> FetchFirstAsync(MultiGetRequest query)
+    private Task<ReadResult[]> FetchFirstAsync(MultiGetRequest query, Destination destination)
     {
         return _limiters.Reads.RunAsync(ReadAsync, static () => [CallLimiters.TooManyReads]);
 
         async Task<ReadResult[]> ReadAsync()
         {
             CallResult<ReadResult[]> call = await _router.ReadAsync(
-                Destination.AnyNode,
+                destination,
                 node => node.ReadFirstAsync(query),
                 isFinal: static reads => reads is [{ Outcome: not ReadOutcome.Unavailable }, ..]
             );

@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
 using Diststore.Core.Caching;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
 using Diststore.Gateway.Settings;
 
@@ -49,6 +49,7 @@ internal sealed record GatewayCache(LocalCache? Cache, string Name, TimeSpan Max
             unit: null,
             "The last sequence whose invalidations the gateway has applied."
         );
+        cache.RefreshQueue.Observe(meter, tag);
     }
 
     /// <summary>Polls the cluster for invalidations until <paramref name="stopping"/> is cancelled.</summary>

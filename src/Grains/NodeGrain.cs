@@ -55,7 +55,7 @@ internal sealed class NodeGrain(
     }
 
     public Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request) =>
-        ServingNode().GetInvalidationsAsync(request).AsTask();
+        ServingNode().GetGatewayInvalidationsAsync(request).AsTask();
 
     public Task<ReadResult> GetAsync(string key, ReadOptions options)
     {

@@ -1,3 +1,4 @@
+using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Gateways;
 using Diststore.Core.Model;
@@ -307,6 +308,32 @@ public sealed class ClusterDiststoreTests
         Assert.Equal(["a.ReportAsync", "a.ReportAsync"], nodes.Calls);
         nodes["a"].Answer = static (_, _) => new EventList("a", []);
         Assert.Equal("a", (await nodes.Operators.GetEventsAsync(1)).Node);
+    }
+
+    [Theory]
+    [InlineData("a change")]
+    [InlineData("a reset")]
+    [InlineData("another timeline")]
+    public async Task The_cache_drops_a_copy_before_clients_hear_of(string news)
+    {
+        var nodes = new FakeNodes(new GatewaySettings(), "a");
+        nodes.Report("a");
+        LocalCache cache = nodes.Cache.Cache!;
+        var first = new InvalidationPage(Guid.NewGuid(), [], new(1, 5), IsComplete: true, RequiresReset: true, default);
+        cache.Advance(cache.CurrentState, first, FreshnessTimestamp.Now(nodes.Time));
+        Assert.True(cache.TryAdd(new Entry("key", [1], null, first.Through), first.Timeline, first.Through, null));
+        InvalidationPage page = news switch
+        {
+            "a change" => first with { Changes = [new("key", new(1, 6))], Through = new(1, 6), RequiresReset = false },
+            "a reset" => first with { Through = new(1, 6) },
+            _ => first with { Timeline = Guid.NewGuid() },
+        };
+        nodes["a"].Answer = (_, _) => new GatewayInvalidationReply(page, LastInvalidation: default);
+
+        await nodes.Store.GetInvalidationsAsync(new(default, Since: null, default, default, default));
+
+        ReadResult read = await nodes.Store.GetAsync("key", new ReadOptions(OnlyIfCached: true));
+        Assert.Equal(ReadOutcome.NotCached, read.Outcome);
     }
 
     private static ReadResult Found(string key) => new(ReadOutcome.Found, new Entry(key, [], null, default), "b");

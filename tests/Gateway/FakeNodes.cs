@@ -39,7 +39,8 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
         Pool = new NodePool<INodeGrain>(this, settings.Configuration.Adopt, Time, new Random(1), NullLogger.Instance);
         var router = new Router<INodeGrain>(Pool, Time, NullLogger<Router<INodeGrain>>.Instance);
         var limiters = new CallLimiters(Time);
-        Store = new ClusterDiststore(Pool, router, limiters, GatewayCache.Of(settings, Time), serializer: null!, Time);
+        Cache = GatewayCache.Of(settings, Time);
+        Store = new ClusterDiststore(Pool, router, limiters, Cache, serializer: null!, Time);
         var reporter = new StatsReporter(stats: null!, Pool, settings, Time, NullLogger<StatsReporter>.Instance);
         Operators = new OperatorCalls(Pool, router, limiters, reporter, NullLogger<OperatorCalls>.Instance);
         _ = Pool.RunAsync(CancellationToken.None);
@@ -48,6 +49,8 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
     public TestTime Time { get; } = new();
 
     public NodePool<INodeGrain> Pool { get; }
+
+    public GatewayCache Cache { get; }
 
     public ClusterDiststore Store { get; }
 

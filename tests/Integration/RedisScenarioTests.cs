@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using Diststore.Contracts;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Views;
@@ -18,6 +19,34 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 {
     // The types of the commands that have arrived at a node.
     private readonly ConcurrentBag<Type> _arrived = [];
+
+    [Fact]
+    public async Task A_gateway_counts_the_hit_of_a_node_as_its_own_miss_and_refreshes_a_hot_key()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 2, new NodeSettings { Name = "" });
+        await TestNodes.PutAsync(nodes.Nodes[0], "key", "old");
+        await nodes.TwoMastersAsync();
+        await using TestGateway gateway = await TestGateway.StartAsync(nodes, ("LocalCache:MaxBytes", "1MiB"));
+        using Wire redis = await Wire.ConnectAsync(gateway.LocalCachePort);
+
+        Assert.Equal("old", await redis.AskAsync("GET key"));
+        await Eventually.TrueAsync(async () => await CounterAsync("misses") == 1);
+
+        await Eventually.TrueAsync(async () =>
+        {
+            await redis.SendAsync("GET key", "GET key");
+            await TestNodes.PutAsync(nodes.Nodes[0], "key", "new");
+            return await CounterAsync("refreshes") > 0;
+        });
+
+        async Task<int> CounterAsync(string name)
+        {
+            string[] lines = (await gateway.GetAsync("/metrics")).Body.Split('\n');
+            return lines
+                .Where(line => line.StartsWith($"diststore_cache_{name}_total", StringComparison.Ordinal))
+                .Sum(static line => int.Parse(line.Split(' ')[1], CultureInfo.InvariantCulture));
+        }
+    }
 
     [Fact]
     public async Task Both_protocols_share_the_data_and_each_type_of_command_reaches_the_primary()

@@ -29,6 +29,7 @@ internal sealed class TestGateway : IAsyncDisposable
     {
         GatewaySettings settings = GatewaySettings.Read(configuration);
         RedisPort = settings.Redis.Port;
+        LocalCachePort = settings.Redis.LocalCachePort;
         _log = new ConsoleLog(configuration, LogLevel.Warning);
         _app = GatewayHostFactory.Build(settings, configuration, _log);
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Http.Port}") };
@@ -36,12 +37,14 @@ internal sealed class TestGateway : IAsyncDisposable
 
     public int RedisPort { get; }
 
+    public int LocalCachePort { get; }
+
     private IReadOnlyList<NodeLink<INodeGrain>> Links => _app.Services.GetRequiredService<NodePool<INodeGrain>>().Links;
 
     /// <summary>Starts a gateway, and waits until it is connected to all nodes.</summary>
     public static async Task<TestGateway> StartAsync(TestNodes nodes, params (string Name, string Value)[] more)
     {
-        int[] ports = Ports.Free(2, [IPAddress.Loopback]);
+        int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         var settings = new Dictionary<string, string?>
         {
             ["Diststore:Cluster:Id"] = nodes.ClusterId,
@@ -50,6 +53,7 @@ internal sealed class TestGateway : IAsyncDisposable
             ["Diststore:Limits:MaxValueBytes"] = "16MiB", // more than the nodes take by default
             ["Diststore:Http:Port"] = $"{ports[0]}",
             ["Diststore:Redis:Port"] = $"{ports[1]}",
+            ["Diststore:Redis:LocalCachePort"] = $"{ports[2]}",
         };
         foreach ((string name, string value) in more)
         {

@@ -38,6 +38,10 @@ internal sealed class CacheAdmission(CacheTable table)
     /// <summary>The timeline id of <see cref="CompleteThrough"/>.</summary>
     public Guid Timeline { get; private set; }
 
+    /// <summary>Entries below this version must not be served. See <see cref="OnUnknownChanges"/>.</summary>
+    public LogPosition MinVersion =>
+        (CompleteThrough ?? LogPosition.Zero) < _unknownChangesThrough ? _unknownChangesThrough : LogPosition.Zero;
+
     /// <summary>
     /// Caches an entry that this process has fetched or written. Returns false if the key may have changed after
     /// <paramref name="currentAt"/>, or if <see cref="CacheTable.TryAdd"/> refuses the entry.
@@ -70,7 +74,7 @@ internal sealed class CacheAdmission(CacheTable table)
             return true;
         }
 
-        if (entry.Version < _unknownChangesThrough && (CompleteThrough ?? LogPosition.Zero) < _unknownChangesThrough)
+        if (entry.Version < MinVersion)
         {
             return true;
         }
@@ -104,15 +108,14 @@ internal sealed class CacheAdmission(CacheTable table)
     }
 
     /// <summary>
-    /// Records a write that may have changed any key. Removes all entries, and rejects older ones until a poll has
-    /// reached that write.
+    /// Records that any key may have changed up to a position. Older entries count as superseded until a poll has
+    /// reached that position.
     /// </summary>
-    public void OnUnknownChanges(LogPosition write)
+    public void OnUnknownChanges(LogPosition through)
     {
-        table.Clear();
-        if (write > _unknownChangesThrough)
+        if (through > _unknownChangesThrough)
         {
-            _unknownChangesThrough = write;
+            _unknownChangesThrough = through;
         }
     }
 

@@ -6,12 +6,19 @@ namespace Diststore.Core.Caching;
 /// <summary>
 /// Holds cached entries in memory, up to a limit for their total size. An entry expires after the table's maximum
 /// lifetime, or earlier if it has a shorter time to live. The table holds an absence as a tombstone, which only
-/// <see cref="TryGet"/> returns. Reads are thread-safe, take no lock and allocate nothing. Callers must serialize
+/// <see cref="TryGet"/> returns. If this process's clients have read an entry that changes or expires, its key joins
+/// the <see cref="RefreshQueue"/>. Reads are thread-safe, take no lock and allocate nothing. Callers must serialize
 /// writes.
 /// </summary>
 internal sealed class CacheTable
 {
     private const long Never = long.MaxValue;
+
+    // An entry is refreshed in the last tenth of its lifetime.
+    private const int RefreshWindowDivisor = 10;
+
+    // Limits the entries that one call of QueueExpiring visits, because its caller holds a lock.
+    private const int MaxVisitsPerCall = 10_000;
 
     private readonly SieveTable<CachedEntry> _entries;
     private readonly TimeProvider _time;
@@ -40,6 +47,9 @@ internal sealed class CacheTable
         _maxEntryLifetime = ToTimestampUnits(maxEntryLifetime);
     }
 
+    /// <summary>Thread-safe.</summary>
+    public RefreshQueue RefreshQueue { get; } = new();
+
     /// <summary>The number of values, including expired ones that still take memory. Thread-safe.</summary>
     public int Count => _entries.ValueCount;
 
@@ -67,9 +77,14 @@ internal sealed class CacheTable
 
     /// <summary>
     /// Finds an entry that has not expired, and its remaining time to live: <see langword="null"/> if the entry does
-    /// not expire. Thread-safe.
+    /// not expire. A read for another node (<paramref name="isForPeer"/>) pays for no refresh. Thread-safe.
     /// </summary>
-    public bool TryGet(string key, [MaybeNullWhen(false)] out Entry entry, out TimeSpan? timeToLive)
+    public bool TryGet(
+        string key,
+        [MaybeNullWhen(false)] out Entry entry,
+        out TimeSpan? timeToLive,
+        bool isForPeer = false
+    )
     {
         entry = null;
         timeToLive = null;
@@ -87,6 +102,12 @@ internal sealed class CacheTable
         if (cached.EntryExpiresAt != Never)
         {
             timeToLive = TimeSpan.FromSeconds((double)(cached.EntryExpiresAt - now) / _time.TimestampFrequency);
+        }
+
+        // Like MarkRead, this writes the field only if it changes.
+        if (!isForPeer && cached.Credit != RefreshQueue.RefreshesPerRead)
+        {
+            cached.Credit = RefreshQueue.RefreshesPerRead;
         }
 
         cached.MarkRead();
@@ -108,6 +129,7 @@ internal sealed class CacheTable
             return false;
         }
 
+        int credit = Math.Max(RefreshQueue.Remove(entry.Key), cached?.Credit ?? 0);
         if (timeToLive <= TimeSpan.Zero || entry.SizeBytes > _maxBytes)
         {
             _entries.Remove(entry.Key);
@@ -115,7 +137,8 @@ internal sealed class CacheTable
         }
 
         long now = _time.GetTimestamp();
-        _entries.Set(new CachedEntry(entry, now + _maxEntryLifetime, EntryExpiryOf(entry, timeToLive, now)));
+        long expiresAt = EntryExpiryOf(entry, timeToLive, now);
+        _entries.Set(new CachedEntry(entry, now + _maxEntryLifetime, expiresAt) { Credit = credit });
         return true;
     }
 
@@ -127,7 +150,31 @@ internal sealed class CacheTable
             return false;
         }
 
+        QueueIfPaidFor(cached);
         return _entries.Remove(key);
+    }
+
+    /// <summary>
+    /// Queues the refreshes of the entries whose lifetime will soon end. They may fill half of the queue, so that
+    /// changed keys still find room. Returns true if further entries are due.
+    /// </summary>
+    public bool QueueExpiring()
+    {
+        long dueThrough = _time.GetTimestamp() + (_maxEntryLifetime / RefreshWindowDivisor);
+        int visits = 0;
+        while (_entries.OldestUnvisited is { } cached && cached.CachedUntil <= dueThrough)
+        {
+            if (visits == MaxVisitsPerCall || RefreshQueue.Count >= RefreshQueue.MaxKeys / 2)
+            {
+                return true;
+            }
+
+            QueueIfPaidFor(cached);
+            _entries.MarkVisited(cached);
+            visits++;
+        }
+
+        return false;
     }
 
     public void DropAbsence(string key)
@@ -151,7 +198,20 @@ internal sealed class CacheTable
         }
     }
 
-    public void Clear() => _entries.Clear();
+    public void Clear()
+    {
+        _entries.Clear();
+        RefreshQueue.Clear();
+    }
+
+    private void QueueIfPaidFor(CachedEntry cached)
+    {
+        if (cached.Credit > 0)
+        {
+            cached.Credit--;
+            RefreshQueue.Add(cached.Entry, cached.Credit);
+        }
+    }
 
     private bool HasValue(CachedEntry cached, long now) => !cached.Entry.IsTombstone && !HasExpired(cached, now);
 
@@ -195,5 +255,8 @@ internal sealed class CacheTable
         // The timestamp of this process at which the entry itself expires, or Never. The similar Entry.ExpiresAt is a
         // time on the primary's clock, and cannot be used here.
         public readonly long EntryExpiresAt = entryExpiresAt;
+
+        // The refreshes that reads have paid for. Readers and writers may race, which gains or loses one refresh.
+        public volatile int Credit;
     }
 }

@@ -50,14 +50,25 @@ internal sealed class LocalCache
     /// <summary>The keys of all values, in no order.</summary>
     public IEnumerable<string> Keys => _table.Keys;
 
-    /// <summary>Finds an entry or an absence. The result reports its freshness.</summary>
-    public LookupResult Find(string key)
+    /// <summary>The hot keys whose copies have changed, or will soon expire.</summary>
+    public RefreshQueue RefreshQueue => _table.RefreshQueue;
+
+    /// <summary>
+    /// Finds an entry or an absence. The result reports its freshness. A look-up for another node
+    /// (<paramref name="isForPeer"/>) does not make the key hot.
+    /// </summary>
+    public LookupResult Find(string key, bool isForPeer = false)
     {
         _nextLookup?.TrySetResult();
 
         // The state is read before the entry, so the entry is at least as fresh as the state says.
         CacheState state = _state;
-        _table.TryGet(key, out Entry? cached, out TimeSpan? timeToLive);
+        _table.TryGet(key, out Entry? cached, out TimeSpan? timeToLive, isForPeer);
+        if (cached?.Version < state.MinVersion)
+        {
+            cached = null;
+        }
+
         bool isAbsent = cached is { IsTombstone: true };
         return new LookupResult(
             isAbsent ? null : cached,
@@ -105,7 +116,7 @@ internal sealed class LocalCache
                 currentAsOf = FreshnessTimestamp.Later(currentAsOf, sent.Minus(page.Age, _time));
             }
 
-            _state = new CacheState(page.Timeline, _admission.CompleteThrough, currentAsOf);
+            _state = new CacheState(page.Timeline, _admission.CompleteThrough, currentAsOf, _admission.MinVersion);
             return wasReset ? AdvanceResult.Reset : AdvanceResult.Advanced;
         }
     }
@@ -186,6 +197,36 @@ internal sealed class LocalCache
         }
     }
 
+    /// <summary>Returns whether a change of the key is known that is newer than the result of a read.</summary>
+    public bool IsSuperseded(string key, in ReadResult result) =>
+        result.ToCacheEntry(key) is { } entry && IsSuperseded(entry);
+
+    /// <summary>
+    /// Invalidates the keys of a page that this process is about to pass on to its clients. Such a page can be ahead of
+    /// the cache's own polls. Otherwise a client that hears of a change could then read the old value here, and keep it.
+    /// </summary>
+    public void OnAnnouncing(InvalidationPage page)
+    {
+        lock (_lock)
+        {
+            if (page.Timeline != _state.Timeline)
+            {
+                Clear();
+                return;
+            }
+
+            if (page.RequiresReset)
+            {
+                OnUnknownChanges(page.Through);
+            }
+
+            foreach (ChangedKey change in page.Changes)
+            {
+                _admission.OnChanged(change);
+            }
+        }
+    }
+
     /// <inheritdoc cref="CacheAdmission.OnChanged"/>
     public void OnChanged(ChangedKey change)
     {
@@ -225,7 +266,8 @@ internal sealed class LocalCache
             {
                 lock (_lock)
                 {
-                    _admission.OnUnknownChanges(result.Version);
+                    _table.Clear();
+                    OnUnknownChanges(result.Version);
                 }
             }
 
@@ -251,6 +293,15 @@ internal sealed class LocalCache
         }
     }
 
+    /// <inheritdoc cref="CacheTable.QueueExpiring"/>
+    public bool QueueExpiringCopies()
+    {
+        lock (_lock)
+        {
+            return _table.QueueExpiring();
+        }
+    }
+
     /// <inheritdoc cref="CacheTable.DropExpired"/>
     public void DropExpired()
     {
@@ -270,6 +321,13 @@ internal sealed class LocalCache
             _admission.Clear();
             _state = CacheState.Empty with { Timeline = _admission.Timeline };
         }
+    }
+
+    // Called under the lock.
+    private void OnUnknownChanges(LogPosition through)
+    {
+        _admission.OnUnknownChanges(through);
+        _state = _state with { MinVersion = _admission.MinVersion };
     }
 
     // Caches the value of an acknowledged write, if this process knows the resulting entry.
@@ -318,7 +376,13 @@ internal sealed class LocalCache
     /// All changes through this position are known; <see langword="null"/> if none are.
     /// </param>
     /// <param name="CurrentAsOf">The time at which the cache was last known to be current.</param>
-    internal sealed record CacheState(Guid Timeline, LogPosition? CompleteThrough, FreshnessTimestamp CurrentAsOf)
+    /// <param name="MinVersion">See <see cref="CacheAdmission.MinVersion"/>.</param>
+    internal sealed record CacheState(
+        Guid Timeline,
+        LogPosition? CompleteThrough,
+        FreshnessTimestamp CurrentAsOf,
+        LogPosition MinVersion = default
+    )
     {
         public static CacheState Empty { get; } = new(Guid.Empty, null, FreshnessTimestamp.Never);
     }

@@ -20,6 +20,7 @@ internal sealed class SieveTable<TSlot>
     // The slots form a circular linked list. The oldest slot is _sentinel.Newer, the newest slot is _sentinel.Older.
     private readonly SieveSlot _sentinel = new(entry: null!);
     private SieveSlot _hand;
+    private SieveSlot _lastVisited; // see OldestUnvisited
     private long _bytes;
     private int _count;
     private int _valueCount;
@@ -29,6 +30,7 @@ internal sealed class SieveTable<TSlot>
     {
         _maxBytes = maxBytes;
         _hand = _sentinel;
+        _lastVisited = _sentinel;
     }
 
     /// <summary>The number of entries. Thread-safe.</summary>
@@ -45,6 +47,14 @@ internal sealed class SieveTable<TSlot>
 
     /// <summary>The slot that was added first. Callers must serialize this with writes.</summary>
     public TSlot? Oldest => _count == 0 ? null : (TSlot)_sentinel.Newer;
+
+    /// <summary>
+    /// The oldest slot that was not passed to <see cref="MarkVisited"/>. Callers must serialize this with writes.
+    /// </summary>
+    public TSlot? OldestUnvisited => _lastVisited.Newer == _sentinel ? null : (TSlot)_lastVisited.Newer;
+
+    /// <summary>Moves <see cref="OldestUnvisited"/> past the given slot.</summary>
+    public void MarkVisited(TSlot slot) => _lastVisited = slot;
 
     /// <summary>
     /// Finds a slot. A caller that serves the entry must also call <see cref="SieveSlot.MarkRead"/>. Thread-safe.
@@ -96,6 +106,7 @@ internal sealed class SieveTable<TSlot>
         _sentinel.Older = _sentinel;
         _sentinel.Newer = _sentinel;
         _hand = _sentinel;
+        _lastVisited = _sentinel;
         SetTotals(bytes: 0, count: 0, valueCount: 0);
     }
 
@@ -129,6 +140,11 @@ internal sealed class SieveTable<TSlot>
         if (_hand == slot)
         {
             _hand = slot.Newer;
+        }
+
+        if (_lastVisited == slot)
+        {
+            _lastVisited = slot.Older;
         }
 
         slot.Older.Newer = slot.Newer;

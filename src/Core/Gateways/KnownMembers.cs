@@ -18,6 +18,7 @@ internal sealed class KnownMembers(Random random)
     /// <summary>The endpoints of the masters and of some other nodes, which each gateway chooses at random.</summary>
     public string[] ChosenEndpoints { get; private set; } = [];
 
+    /// <summary>Thread-safe.</summary>
     public int Count => _byIncarnation.Count;
 
     /// <summary>

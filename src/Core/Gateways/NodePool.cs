@@ -62,6 +62,9 @@ internal sealed partial class NodePool<TNode>(
     /// <summary>The incarnation id of the primary; null before the first election.</summary>
     public Guid? Primary => _members.View?.Primary.IncarnationId;
 
+    /// <summary>The number of nodes in the cluster.</summary>
+    public int NodeCount => _members.Count;
+
     /// <summary>The reason why the gateway must serve no data, or null.</summary>
     public string? Refusal => _refusal;
 

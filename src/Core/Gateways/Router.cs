@@ -16,6 +16,9 @@ internal enum Destination
 
     /// <summary>The primary if it is healthy. Otherwise another node, which forwards the call.</summary>
     Primary = 1,
+
+    /// <summary>The node that the gateway polls for invalidations, if it is healthy.</summary>
+    Polled = 2,
 }
 
 /// <summary>
@@ -30,6 +33,8 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
     where TNode : class
 {
     private const int MaxReadAttempts = 3;
+
+    private volatile NodeLink<TNode>? _polled;
 
     /// <summary>The reason in the result of a call that no node has answered.</summary>
     public string NoAnswerReason => pool.NotReadyReason ?? "no node answers";
@@ -148,7 +153,7 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
     }
 
     /// <summary>
-    /// Polls a node for invalidations. Prefers the node that answered the caller before, because each node numbers its
+    /// Polls a node for invalidations. Prefers the node of the previous poll, because each node numbers its
     /// invalidations itself. Returns null if the poll failed; the next one then goes to another node.
     /// </summary>
     public async Task<GatewayInvalidationReply?> PollInvalidationsAsync(
@@ -158,11 +163,12 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
     )
     {
         Guid previous = request.LastInvalidation.IncarnationId;
-        if (pool.Choose(previous) is not { } link)
+        if (Choose(Destination.Polled) is not { } link)
         {
             return null;
         }
 
+        _polled = link;
         CallResult<GatewayInvalidationReply?> result = await link.CallAsync(poll, timeout, isRepeatable: true);
         if (result.Reply is null)
         {
@@ -229,8 +235,16 @@ internal sealed partial class Router<TNode>(NodePool<TNode> pool, TimeProvider t
         return new CallResult<T>(CallOutcome.NotSent);
     }
 
-    private NodeLink<TNode>? Choose(Destination destination, NodeLink<TNode>? avoided = null) =>
-        pool.Choose(destination == Destination.Primary ? pool.Primary : null, avoided);
+    private NodeLink<TNode>? Choose(Destination destination, NodeLink<TNode>? avoided = null)
+    {
+        Guid? preferred = destination switch
+        {
+            Destination.Primary => pool.Primary,
+            Destination.Polled => _polled?.Responder.Id.IncarnationId,
+            _ => null,
+        };
+        return pool.Choose(preferred, avoided);
+    }
 
     private void Eject(NodeLink<TNode> link, string? reason)
     {

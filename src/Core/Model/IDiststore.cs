@@ -64,8 +64,8 @@ public interface IDiststore
     ValueTask<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Returns changed keys to a gateway or to <c>CLIENT TRACKING</c>. Waits a while for the first change. Returns
-    /// <see langword="null"/> if no node serves data now.
+    /// Returns changed keys, for <c>CLIENT TRACKING</c> and for blocked clients. Later reads at this process see these
+    /// changes. Waits a while for the first change. Returns <see langword="null"/> if no node serves data now.
     /// </summary>
     ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,

@@ -49,6 +49,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly InvalidationPoller _poller;
     private readonly ClusterObserver _observer;
     private readonly ReadDispatcher _reads; // thread-safe
+    private readonly CacheRefresher _refresher;
     private readonly PrimaryClient _primaryClient; // thread-safe
     private readonly PrimaryLocator _locator;
     private readonly WritePath _writes;
@@ -132,7 +133,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, monitor, _gatewayFeed);
         var fetchHandler = new FetchHandler(_roleManager, _localLookup);
-        _reads = CreateReadDispatcher(queries, monitor, new PeerFetcher(_context, fetchHandler));
+        var fetcher = new PeerFetcher(_context, fetchHandler);
+        var readPath = new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher, _poller);
+        _reads = CreateReadDispatcher(readPath);
+        _refresher = new CacheRefresher(cache, time, () => transport.Members.Count, readPath.RefreshAsync);
 
         // Writes.
         _writes = new WritePath(_context, _roleManager, _locator, _primaryClient, _observer);
@@ -239,6 +243,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     /// <summary>True if the node is stopping. Gateways then call another one. Any thread.</summary>
     public bool IsStopping => _roleChanges.IsStopping;
+
+    /// <inheritdoc cref="LocalCache.RefreshQueue"/>
+    internal RefreshQueue RefreshQueue => _roleManager.LocalCache.RefreshQueue;
 
     /// <inheritdoc cref="ClusterObserver.OwnLimp"/>
     internal LimpingMaster? OwnLimp => _observer.OwnLimp;
@@ -364,7 +371,27 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
-    ) => new(_activeRequests.ServeAsync(() => _gatewayFeed.HandleAsync(request), whenStopped: null, cancellationToken));
+    ) =>
+        new(
+            _activeRequests.ServeAsync(
+                () => _gatewayFeed.HandleForClientsAsync(request),
+                whenStopped: null,
+                cancellationToken
+            )
+        );
+
+    /// <summary>
+    /// Returns changed keys to a gateway. Waits a while for the first change. Returns <see langword="null"/> if this node
+    /// serves no data now.
+    /// </summary>
+    public ValueTask<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request) =>
+        new(
+            _activeRequests.ServeAsync(
+                () => _gatewayFeed.HandleAsync(request),
+                whenStopped: null,
+                CancellationToken.None
+            )
+        );
 
     /// <inheritdoc/>
     public ValueTask<MultiGetResult> ReadManyAsync(
@@ -402,7 +429,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>. Any thread.</summary>
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
 
-    private ReadDispatcher CreateReadDispatcher(PendingQueries queries, DatagramMonitor monitor, PeerFetcher fetcher)
+    private ReadDispatcher CreateReadDispatcher(ReadPath readPath)
     {
         TimeProvider time = _context.Time;
         var multiGets = new ConcurrencyLimiter(
@@ -417,7 +444,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _activeRequests,
             _localLookup,
             _poller,
-            new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher),
+            readPath,
             new SnapshotBatcher(_primaryClient.AskForSnapshotAsync, Name, _locator.Timeout, time),
             new MultiGet(Name, multiGets)
         );
@@ -431,6 +458,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
         _context.Supervise(_observer.RunAsync(_statusReporter.PingAsync));
         _context.Supervise(_poller.RunAsync());
+        _context.Supervise(_refresher.RunAsync(_context.Stopping));
         _context.Supervise(_invalidations.RunHeartbeatsAsync(_roleManager.Views));
         _context.Supervise(_cleanup.RunAsync());
         _context.Supervise(_cleanup.RunIdempotencyPurgeAsync());

@@ -166,6 +166,7 @@ internal sealed class NodeGauges(Meter meter, Node node, RoleManager roleManager
             roleManager.LocalCache.Count
         );
         AddGauge("diststore.cache.size", "By", "Memory that the local cache uses.", () => roleManager.LocalCache.Bytes);
+        node.RefreshQueue.Observe(meter, _nodeNameTag);
     }
 
     // The gauge has no measurement while read returns null.

@@ -65,6 +65,7 @@ public static class RedisServer
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
         )
         {
+            Name = services.GetRequiredService<ServerOptions>().Name,
             Configuration = services.GetRequiredService<ConfigurationCopy>(),
             RequeuesPops = services.GetRequiredService<ServerOptions>().RequeuesPops,
             YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),

@@ -62,7 +62,7 @@ public sealed class CacheAdmissionTests
 
         _admission.OnUnknownChanges(write);
 
-        Assert.False(_cache.TryGet("key", out _, out _));
+        Assert.Equal(write, _admission.MinVersion);
         Assert.False(_admission.TryAdd(Value(3, 7), Timeline, new LogPosition(3, 10), timeToLive: null));
         _admission.Advance(
             new InvalidationPage(Timeline, [], write, IsComplete: true, RequiresReset: true, TimeSpan.Zero)

@@ -1,9 +1,9 @@
 using Diststore.Core.Caching;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Nodes.Reads;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Gateways;
@@ -179,7 +179,14 @@ public sealed class CachedMultiGetTests
             );
 
     private CachedReads Create(LocalCache? cache, Func<MultiGetRequest, Task<ReadResult[]>> fetch) =>
-        new(cache, "gateway", Bound, _time, static (_, _) => throw new NotSupportedException(), fetch);
+        new(
+            cache,
+            "gateway",
+            Bound,
+            _time,
+            static (_, _, _) => throw new NotSupportedException(),
+            (query, _) => fetch(query)
+        );
 
     private Task<ReadResult[]> FetchAsync(MultiGetRequest query)
     {

@@ -1,10 +1,10 @@
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Nodes.Reads;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Gateways;
@@ -31,7 +31,7 @@ public sealed class CachedReadsTests : IDisposable
             new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time)
         );
-        _reads = new CachedReads(_cache, "gateway", Bound, _time, FetchAsync, static _ =>
+        _reads = new CachedReads(_cache, "gateway", Bound, _time, FetchAsync, static (_, _) =>
             throw new NotSupportedException()
         );
         _gate.SetResult();
@@ -142,6 +142,24 @@ public sealed class CachedReadsTests : IDisposable
         Assert.Equal(ReadOutcome.NotFound, (await first).Outcome);
         Assert.Equal(ReadOutcome.Found, (await second).Outcome);
         Assert.Equal(3, _requests.Count);
+    }
+
+    [Fact]
+    public async Task A_read_does_not_share_a_result_that_is_older_than_a_known_change()
+    {
+        Task<ReadResult>? joining = null;
+        _cache.OnChanged(new ChangedKey("key", Point(12)));
+        _answers.Enqueue(static () => Found(7));
+        _answers.Enqueue(() =>
+        {
+            _cache.OnChanged(new ChangedKey("key", Point(13)));
+            joining = _reads.GetAsync("key", default).AsTask();
+            return Found(12);
+        });
+        _answers.Enqueue(static () => Found(13));
+
+        Assert.Equal(Point(12), (await _reads.GetAsync("key", default)).Entry!.Version);
+        Assert.Equal(Point(13), (await joining!).Entry!.Version);
     }
 
     [Fact]
@@ -282,7 +300,7 @@ public sealed class CachedReadsTests : IDisposable
             Origin: new Origin(Timeline, Point(10))
         );
 
-    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)
+    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options, Destination destination)
     {
         _requests.Add(options);
         _fetching.Release();

@@ -1,7 +1,7 @@
 using Diststore.Core.Caching;
+using Diststore.Core.Gateways;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes.Polling;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Gateways;

@@ -4,8 +4,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Polling;
-using Diststore.Core.Nodes.Reads;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation.Harness;
@@ -39,6 +37,9 @@ internal sealed class SimGateway(
     /// <summary>Reads that were served from the cache.</summary>
     public int Hits { get; private set; }
 
+    /// <summary>The keys that the current process has refreshed.</summary>
+    public long Refreshes => _cache?.RefreshQueue.Refreshes ?? 0;
+
     /// <summary>The connections that were ever opened.</summary>
     public int Connections { get; private set; }
 
@@ -60,13 +61,13 @@ internal sealed class SimGateway(
         Store = new SimGatewayStore(Pool, _router);
         _position = new RecentPosition(_clock);
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
-        _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, static _ =>
-            throw new NotSupportedException()
-        );
+        _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, FetchManyAsync);
+        var refresher = new CacheRefresher(_cache, _clock, () => Pool.NodeCount, _reads.RefreshAsync);
         var poller = new GatewayInvalidationPoller(_cache, SimCluster.MaxStaleness, _clock, PollAsync);
         Service = this;
         Scheduler.Post(() => Pool.RunAsync(CancellationToken.None));
         Scheduler.Post(() => poller.RunAsync(CancellationToken.None));
+        Scheduler.Post(() => refresher.RunAsync(CancellationToken.None));
     }
 
     /// <summary>Kills the process and starts a new one with an empty cache.</summary>
@@ -155,18 +156,26 @@ internal sealed class SimGateway(
         return result;
     }
 
-    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)
+    private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options, Destination destination)
     {
-        var call = await _router.ReadAsync(Destination.AnyNode, connection =>
+        var call = await _router.ReadAsync(destination, connection =>
             connection.CallAsync(node => node.GetAsync(key, options))
         );
         return call.HasReply ? call.Reply : new ReadResult(ReadOutcome.Unavailable, null, Name);
     }
 
+    private async Task<ReadResult[]> FetchManyAsync(MultiGetRequest query, Destination destination)
+    {
+        var call = await _router.ReadAsync(destination, connection =>
+            connection.CallAsync(node => node.ReadFirstAsync(query))
+        );
+        return call.Reply ?? [new ReadResult(ReadOutcome.Unavailable, null, Name)];
+    }
+
     private Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout) =>
         _router.PollInvalidationsAsync(
             request,
-            connection => connection.CallAsync(node => node.GetInvalidationsAsync(request)),
+            connection => connection.CallAsync(node => node.GetGatewayInvalidationsAsync(request)),
             timeout
         );
 }

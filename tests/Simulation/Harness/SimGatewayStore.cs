@@ -45,7 +45,7 @@ internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<S
     ) =>
         await router.PollInvalidationsAsync(
             request,
-            connection => connection.CallAsync(node => node.GetInvalidationsAsync(request, cancellationToken)),
+            connection => connection.CallAsync(node => node.GetGatewayInvalidationsAsync(request)),
             GatewayTimeouts.Read
         );
 

@@ -35,6 +35,9 @@ internal sealed class SimNode(
     /// <summary>Raised when the process ends.</summary>
     public event Action? Killed;
 
+    /// <summary>The keys that the current process has refreshed.</summary>
+    public long Refreshes => Node?.RefreshQueue.Refreshes ?? 0;
+
     public bool IsUp => Service is not null;
 
     /// <summary>The clock of the current process.</summary>

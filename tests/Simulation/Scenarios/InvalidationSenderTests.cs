@@ -70,6 +70,32 @@ public sealed class InvalidationSenderTests
     }
 
     [Fact]
+    public void A_busy_key_is_announced_less_often_and_delays_no_other_key()
+    {
+        TimeSpan began = _cluster.Elapsed;
+        TimeSpan lastWrittenAt = _cluster.Call(_primary.Name, async () =>
+        {
+            for (int i = 0; i < 500; i++)
+            {
+                _ = _primary.Node!.WriteAsync(new Write("busy", [1])).AsTask();
+                await Task.Delay(TimeSpan.FromMilliseconds(1), _primary.Clock);
+            }
+
+            await _primary.Node!.WriteAsync(new Transaction([new("busy", [2]), new("other", [1])], []));
+            return _cluster.Elapsed;
+        });
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+
+        TimeSpan[] times = TimesOf("busy");
+        Assert.InRange(times.Length, 5, (lastWrittenAt - began) / InvalidationSender.Pause / 2);
+        Assert.InRange(times[^1] - lastWrittenAt, -InvalidationSender.Pause, 2 * InvalidationSender.BusyKeyPause);
+        Assert.True(Assert.Single(TimesOf("other")) <= lastWrittenAt + (2 * InvalidationSender.Pause));
+
+        TimeSpan[] TimesOf(string key) =>
+            [.. _datagrams.Where(sent => sent.Keys.Contains(key)).Select(static sent => sent.SentAt)];
+    }
+
+    [Fact]
     public void A_key_that_does_not_fit_is_left_to_the_primary_and_to_the_polls()
     {
         string longKey = new('k', KeyRules.MaxBytes);

@@ -10,8 +10,8 @@ public sealed class LocalOnlyTests
 {
     private static readonly TimeSpan SettlingTime = TimeSpan.FromSeconds(10);
 
-    // SimCluster.Call advances the time in steps.
-    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(100);
+    // SimCluster.Call advances the time in steps of 100 ms. A task that runs at the end of a step makes it longer.
+    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(101);
 
     private readonly SimCluster _cluster = new(seed: 5);
 

@@ -60,8 +60,8 @@ public sealed class LocalReadTests
             ReadResult[] reads = _cluster.Call(writer.Name, async () =>
             {
                 // A writer does not cache a value with an expiry time, so it has to fetch it.
-                await WriteAsync(writer, new Write(key, [1], ExpiresAt: DateTimeOffset.UnixEpoch.AddYears(200)));
-                return await Task.WhenAll(GetAsync(writer, key), GetAsync(Secondary, key));
+                await writer.WriteAsync(new Write(key, [1], ExpiresAt: DateTimeOffset.UnixEpoch.AddYears(200)));
+                return await Task.WhenAll(writer.GetAsync(key), Secondary.GetAsync(key));
             });
 
             Assert.All(reads, static read => Assert.Equal(ReadOutcome.Found, read.Outcome));
@@ -93,9 +93,9 @@ public sealed class LocalReadTests
 
         ReadResult read = _cluster.Call(loser.Name, async () =>
         {
-            await WriteAsync(_primary, create);
-            Assert.Equal(WriteOutcome.ConditionFailed, (await WriteAsync(loser, create)).Outcome);
-            return await GetAsync(loser, "key");
+            await _primary.WriteAsync(create);
+            Assert.Equal(WriteOutcome.ConditionFailed, (await loser.WriteAsync(create)).Outcome);
+            return await loser.GetAsync("key");
         });
 
         Assert.Equal(ReadOutcome.Found, read.Outcome);
@@ -104,7 +104,8 @@ public sealed class LocalReadTests
     [Fact]
     public void A_changed_copy_is_dropped_by_a_datagram_before_the_next_poll()
     {
-        // A poll drops the copy too, but it comes only every 250 ms. So it cannot explain all rounds.
+        // A poll drops the copy too, but it comes only every 250 ms. So it cannot explain all rounds. Each read is a
+        // miss, which pays for no refresh.
         for (int round = 0; round < 10; round++)
         {
             Get(_cacheNode, "present");
@@ -169,7 +170,7 @@ public sealed class LocalReadTests
         {
             await Task.Delay(TimeSpan.FromMilliseconds(8 * number), _cacheNode.Clock);
             _misses++;
-            return await GetAsync(_cacheNode, $"missing-{_misses}");
+            return await _cacheNode.GetAsync($"missing-{_misses}");
         }
     }
 
@@ -238,6 +239,7 @@ public sealed class LocalReadTests
         string[] keys = ["present", "absent"];
         Array.ForEach(keys, key => Get(_cacheNode, key));
 
+        // These hits come after the refresher has passed the copies.
         _cluster.RunFor(NodeSettings.LocalCacheTimeToLive - SimCluster.MaxStaleness);
         Assert.All(keys, key => Assert.True(IsHit(_cacheNode, Get(_cacheNode, key))));
         _cluster.RunFor(2 * SimCluster.MaxStaleness);
@@ -292,8 +294,7 @@ public sealed class LocalReadTests
         }
     }
 
-    private static bool IsHit(SimHost host, ReadResult read) =>
-        read.Node == host.Name && read.ForwardReason == ForwardReason.None;
+    private static bool IsHit(SimHost host, ReadResult read) => read.IsHitAt(host.Name);
 
     private SimHost HostAt(string place) =>
         place switch
@@ -313,7 +314,7 @@ public sealed class LocalReadTests
         {
             TimeSpan began = _cluster.Elapsed;
             _misses++;
-            Assert.Equal(ReadOutcome.NotFound, (await GetAsync(_cacheNode, $"missing-{_misses}")).Outcome);
+            Assert.Equal(ReadOutcome.NotFound, (await _cacheNode.GetAsync($"missing-{_misses}")).Outcome);
             return _cluster.Elapsed - began;
         }
     }
@@ -322,16 +323,8 @@ public sealed class LocalReadTests
         _cluster.Call(host, static node => node.Access.GetStatusAsync()).Nodes.Single(node => node.Name == host.Name);
 
     private ReadResult Get(SimHost host, string key, ReadOptions options = default) =>
-        _cluster.Call(host.Name, () => GetAsync(host, key, options));
-
-    private Task<ReadResult> GetAsync(SimHost host, string key, ReadOptions options = default) =>
-        host is SimNode node ? node.Node!.GetAsync(key, options).AsTask() : _cluster.Gateway.GetAsync(key, options);
+        _cluster.Call(host.Name, () => host.GetAsync(key, options));
 
     private void Put(SimHost host, string key) =>
-        Assert.True(_cluster.Call(host.Name, () => WriteAsync(host, new Write(key, [1]))).IsAcknowledged);
-
-    private Task<WriteResult> WriteAsync(SimHost host, Write write) =>
-        host is SimNode node
-            ? node.Node!.WriteAsync(write).AsTask()
-            : _cluster.Gateway.WriteAsync(write, hasKey: false);
+        Assert.True(_cluster.Call(host.Name, () => host.WriteAsync(new Write(key, [1]))).IsAcknowledged);
 }

@@ -381,6 +381,8 @@ public sealed class ProtocolTests
         AssertMean(50, "changes watched by prefix", static run => run.WatchedByPrefix);
         AssertMean(50, "pages that advanced a watcher by prefix", static run => run.SkippedPages);
         AssertMean(20, "absences served locally", static run => run.AbsenceHits);
+        AssertMean(10, "refreshes at nodes", static run => run.NodeRefreshes);
+        AssertMean(10, "refreshes at the gateway", static run => run.GatewayRefreshes);
         AssertMean(50, "local-only entries found", static run => run.LocalReads);
         AssertMean(100, "transfers", static run => run.Transfers);
         AssertMean(50, "reads of all balances", static run => run.BalanceReads);
@@ -420,6 +422,10 @@ public sealed class ProtocolTests
 
         public required int AbsenceHits { get; init; }
 
+        public required int NodeRefreshes { get; init; }
+
+        public required int GatewayRefreshes { get; init; }
+
         public required int LocalReads { get; init; }
 
         public required int Transfers { get; init; }
@@ -445,6 +451,8 @@ public sealed class ProtocolTests
                 WatchedByPrefix = cluster.WatchedByPrefix.Seen,
                 SkippedPages = cluster.WatchedByPrefix.Skipped,
                 AbsenceHits = cluster.Clients.AbsenceHits,
+                NodeRefreshes = (int)cluster.Nodes.Sum(static node => node.Refreshes),
+                GatewayRefreshes = (int)cluster.Gateway.Refreshes,
                 LocalReads = cluster.LocalClients.Found,
                 Transfers = cluster.Bank.Transfers,
                 BalanceReads = cluster.Bank.BalanceReads,

@@ -70,7 +70,7 @@ public sealed class RelayTests
         Put(Primary, "key", 2);
         _cluster.RunFor(SimCluster.MaxStaleness);
 
-        Assert.Null(FindCached());
+        Assert.Equal([2], FindCached()?.Entry?.Value);
 
         ReadResult? FindCached() =>
             _cluster.Call(cut, static node => node.FindManyLocallyAsync(["key"], BatchLimits.MaxResponseBytes))[0];

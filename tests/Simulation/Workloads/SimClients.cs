@@ -383,8 +383,7 @@ internal sealed class SimClients(
             history.Reads.Add(
                 new BoundedRead(key, name, arrived, pump.Now, bound, read.Entry?.Version, atLeast, NewestDelete(key))
             );
-            bool isHit = read.Node == name && read.ForwardReason == ForwardReason.None;
-            AbsenceHits += isHit && read.Entry is null ? 1 : 0;
+            AbsenceHits += read.IsHitAt(name) && read.Entry is null ? 1 : 0;
         }
 
         return result;

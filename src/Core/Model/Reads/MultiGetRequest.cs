@@ -121,9 +121,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     // Returns the common outcome of successful reads. If any read called another node, the outcome names that node.
     private static ReadResult Combine(ReadResult[] results, string name)
     {
-        int remoteIndex = Array.FindIndex(results, result =>
-            result.Node != name || result.ForwardReason != ForwardReason.None
-        );
+        int remoteIndex = Array.FindIndex(results, result => !result.IsHitAt(name));
         ReadResult reported = remoteIndex >= 0 ? results[remoteIndex] : results[0];
         ReadResult[] fetched = [.. results.Where(static result => result.ForwardReason != ForwardReason.None)];
         return reported with

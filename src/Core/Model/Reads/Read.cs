@@ -119,6 +119,12 @@ public readonly record struct ReadResult(
     [property: Id(9)] string? FetchedFrom = null
 )
 {
+    /// <summary>
+    /// Returns whether the process <paramref name="name"/> has answered from its own data. A gateway passes a node's
+    /// hit on with that node's name.
+    /// </summary>
+    public bool IsHitAt(string name) => ForwardReason == ForwardReason.None && Node == name;
+
     /// <summary>Creates the result of the process <paramref name="name"/> for a key that the masters lack.</summary>
     internal static ReadResult Absence(string name, TimeSpan age, Origin origin) =>
         new(

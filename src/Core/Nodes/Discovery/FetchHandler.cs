@@ -21,7 +21,11 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
         }
 
         string[] keys = [.. requests.Select(static request => request.Key)];
-        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(keys, BatchLimits.MaxResponseBytes);
+        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(
+            keys,
+            BatchLimits.MaxResponseBytes,
+            isForPeer: true
+        );
         var replies = new FetchReply?[requests.Length];
         for (int i = 0; i < found.Count; i++)
         {

@@ -17,10 +17,18 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
     /// <summary>The least time between two datagrams with changes.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>
+    /// The time for which the changes of a <em>busy</em> key wait: one that changes again in the pause after its
+    /// datagram. Otherwise such a key would fill the datagrams, and nodes would drop it faster than they refresh it.
+    /// </summary>
+    public static readonly TimeSpan BusyKeyPause = TimeSpan.FromMilliseconds(30);
+
     /// <summary>The time between two heartbeats, from which nodes learn that multicast reaches them.</summary>
     public static readonly TimeSpan HeartbeatPeriod = TimeSpan.FromSeconds(1);
 
     private readonly List<ChangedKey> _unsent = [];
+    private readonly HashSet<string> _justSent = []; // the keys of the last datagram, during its pause
+    private readonly Dictionary<string, ChangedKey> _busy = []; // the latest change of each busy key
     private Task _sending = Task.CompletedTask;
 
     /// <summary>Sends the changes of an applied batch: at once, or after the pause.</summary>
@@ -31,14 +39,25 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
             return;
         }
 
-        // Nodes learn of longer keys by their polls.
-        IEnumerable<ChangedKey> changes = batch.Changes.Where(static change => DatagramCodec.CanCarry(change.Key));
-        _unsent.AddRange(changes.Take(MaxUnsentChanges - _unsent.Count));
-        if (_sending.IsCompleted)
+        bool hadBusyKeys = _busy.Count > 0;
+        foreach (ChangedKey change in batch.Changes)
         {
-            _sending = SendAsync();
-            context.Supervise(_sending);
+            if (_justSent.Contains(change.Key) || _busy.ContainsKey(change.Key))
+            {
+                _busy[change.Key] = change;
+            }
+            else
+            {
+                Enqueue(change);
+            }
         }
+
+        if (!hadBusyKeys && _busy.Count > 0)
+        {
+            context.Supervise(SendBusyKeysLaterAsync());
+        }
+
+        StartSending();
     }
 
     /// <summary>
@@ -57,13 +76,45 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
         }
     }
 
+    private void Enqueue(ChangedKey change)
+    {
+        // Nodes learn of longer keys by their polls.
+        if (_unsent.Count < MaxUnsentChanges && DatagramCodec.CanCarry(change.Key))
+        {
+            _unsent.Add(change);
+        }
+    }
+
+    private async Task SendBusyKeysLaterAsync()
+    {
+        await context.Delay(BusyKeyPause);
+        foreach (ChangedKey change in _busy.Values)
+        {
+            Enqueue(change);
+        }
+
+        _busy.Clear();
+        StartSending();
+    }
+
+    private void StartSending()
+    {
+        if (_sending.IsCompleted)
+        {
+            _sending = SendAsync();
+            context.Supervise(_sending);
+        }
+    }
+
     private async Task SendAsync()
     {
         while (_unsent.Count > 0)
         {
             int sent = channel.SendInvalidation(CollectionsMarshal.AsSpan(_unsent), context.Settings.UsesMulticast);
+            _justSent.UnionWith(_unsent.Take(sent).Select(static change => change.Key));
             _unsent.RemoveRange(0, sent);
             await context.Delay(Pause);
+            _justSent.Clear();
         }
     }
 }

@@ -1,5 +1,6 @@
 using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Replication;
@@ -128,6 +129,34 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
         page = page with { Changes = [.. page.Changes, .. _datagramInvalidations.TakeLast(missedCount)] };
         var lastInvalidation = new InvalidationNumber(context.Self.IncarnationId, _lastInvalidationNumber);
         return new GatewayInvalidationReply(page, lastInvalidation, isBusy);
+    }
+
+    /// <summary>
+    /// Answers a poll for this node's own clients. First brings the node's data up to the reply, because a client that
+    /// hears of a change may read the key here at once.
+    /// </summary>
+    public async Task<GatewayInvalidationReply?> HandleForClientsAsync(GatewayInvalidationRequest request)
+    {
+        GatewayInvalidationReply? reply = await HandleAsync(request);
+        if (reply?.Page is not { } page || roleManager.Role == NodeRole.Primary)
+        {
+            return reply;
+        }
+
+        if (roleManager.Role == NodeRole.Secondary)
+        {
+            LogPosition newest = page.Changes.Select(static change => change.Version).Append(page.Through).Max();
+            await roleManager.Replication.ApplyThroughAsync(newest);
+            return reply;
+        }
+
+        roleManager.LocalCache.OnAnnouncing(page);
+        if (page.RequiresReset)
+        {
+            poller.PollSoon(); // the cache serves no older entry until then
+        }
+
+        return reply;
     }
 
     private bool HasAllChanges(GatewayInvalidationRequest request) =>

@@ -2,6 +2,7 @@ using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Replication;
@@ -29,10 +30,14 @@ internal sealed class InvalidationPoller(
 
     private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
 
+    // The least time between two polls that reads ask for.
+    private static readonly TimeSpan MinPauseForReads = TimeSpan.FromMilliseconds(20);
+
     // The timestamp in the primary's last reply. This node sends it back in its next LocalEntriesReport. Only the
     // primary that created a timestamp uses it.
     private PrimaryTimestamp _primaryTimestamp;
     private long _failingSince = context.Timestamp; // a timestamp; volatile
+    private FreshnessTimestamp _polledForReadAt = FreshnessTimestamp.Never;
 
     /// <summary>The time since the last successful poll, or since the node's view became active. Thread-safe.</summary>
     public TimeSpan FailingTime => context.TimeSince(Volatile.Read(ref _failingSince));
@@ -83,6 +88,20 @@ internal sealed class InvalidationPoller(
     /// has a new local-only entry.
     /// </summary>
     public void PollSoon() => context.Supervise(RefreshAsync());
+
+    /// <summary>
+    /// Polls soon if a read needs a sequence that this node's data lacks. A client sends the sequence of its last write
+    /// with every read, so all its keys would otherwise miss until the next period.
+    /// </summary>
+    public void PollIfBehind(in ReadOptions options)
+    {
+        bool isBehind = !options.IsStrong && options.MinSequence > roleManager.Changes.End.Sequence;
+        if (isBehind && _polledForReadAt.Age(context.Time) >= MinPauseForReads)
+        {
+            _polledForReadAt = FreshnessTimestamp.Now(context.Time);
+            PollSoon();
+        }
+    }
 
     public void ResetFailingTime() => Volatile.Write(ref _failingSince, context.Timestamp);
 

@@ -12,8 +12,11 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     // Limits the search for one key in the pending batches. If they have more entries, the primary answers instead.
     private const int MaxPendingEntries = 1024;
 
-    /// <summary>Finds an entry or an absence in the local cache or, on an in-sync master, in the store.</summary>
-    public ValueTask<LookupResult> FindAsync(string key)
+    /// <summary>
+    /// Finds an entry or an absence in the local cache or, on an in-sync master, in the store. See
+    /// <see cref="LocalCache.Find"/> for <paramref name="isForPeer"/>.
+    /// </summary>
+    public ValueTask<LookupResult> FindAsync(string key, bool isForPeer = false)
     {
         // ReadSource says whether this node serves its store or its local cache, and how fresh that data is. ReadSource
         // must be read before the entry. Otherwise it could describe data that is newer than the entry.
@@ -23,7 +26,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
             case ReadSourceKind.None:
                 return default;
             case ReadSourceKind.LocalCache:
-                return new ValueTask<LookupResult>(cache.Find(key));
+                return new ValueTask<LookupResult>(cache.Find(key, isForPeer));
             default: // the store of an in-sync master
                 StoreState before = context.State;
                 ValueTask<Entry?> read = context.Store.ReadAsync(key);
@@ -48,7 +51,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
             return ExistsUnexpired(headers[0], source) ? source.Age(context.Time) : null;
         }
 
-        LookupResult found = await FindAsync(key);
+        LookupResult found = await FindAsync(key, isForPeer: true);
         return found.Entry is null ? null : found.Age;
     }
 
@@ -56,7 +59,11 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     /// Finds many keys in one read. Returns the results in the order of the keys, as long as their entries fit into
     /// <paramref name="maxBytes"/>. Returns at least one result.
     /// </summary>
-    public async ValueTask<IReadOnlyList<LookupResult>> FindManyAsync(IReadOnlyList<string> keys, long maxBytes)
+    public async ValueTask<IReadOnlyList<LookupResult>> FindManyAsync(
+        IReadOnlyList<string> keys,
+        long maxBytes,
+        bool isForPeer = false
+    )
     {
         ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
@@ -71,7 +78,7 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         foreach (string key in keys)
         {
             // Completes synchronously, because the local cache is in memory.
-            LookupResult next = await FindAsync(key);
+            LookupResult next = await FindAsync(key, isForPeer);
             bytes += next.Entry?.SizeBytes ?? 0;
             if (found.Count > 0 && bytes > maxBytes)
             {

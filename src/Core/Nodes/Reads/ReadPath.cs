@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
@@ -7,6 +8,7 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Nodes.Discovery;
 using Diststore.Core.Nodes.Health;
+using Diststore.Core.Nodes.Polling;
 using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes.Reads;
@@ -23,7 +25,8 @@ namespace Diststore.Core.Nodes.Reads;
 /// <item>Without a fresh value the node asks the primary. It caches the answer, also a "not found".</item>
 /// <item>After "not found", <see cref="LocalSearch"/> looks for a local-only entry, if the read asks for one.</item>
 /// </list>
-/// Strong reads and reads with a minimum sequence share no search and ask no holders. They go to the primary.
+/// Strong reads and reads with a minimum sequence share no search and ask no holders. They go to the primary. So do
+/// the reads of a hot key that has just changed, because the holders have dropped their copies too.
 /// </remarks>
 internal sealed class ReadPath(
     NodeContext context,
@@ -32,7 +35,8 @@ internal sealed class ReadPath(
     ClusterObserver observer,
     PendingQueries queries,
     DatagramMonitor monitor,
-    PeerFetcher fetcher
+    PeerFetcher fetcher,
+    InvalidationPoller poller
 )
 {
     // If the primary does not answer a multi-get, this many keys are read at a time, each by an ordinary get. The
@@ -43,6 +47,8 @@ internal sealed class ReadPath(
     private readonly SingleFlight<SharedReadKey, ReadResult> _searches = new();
 
     private string Name => context.Name;
+
+    private LocalCache Cache => roleManager.LocalCache;
 
     private TimeSpan StalenessBound => context.Settings.MaxStaleness;
 
@@ -55,6 +61,7 @@ internal sealed class ReadPath(
     /// </summary>
     public async Task<ReadResult> GetAsync(string key, ReadOptions options, ForwardReason reason)
     {
+        poller.PollIfBehind(options);
         if (options.OnlyIfCached)
         {
             return await AnswerOnlyIfCachedAsync(key, options, reason);
@@ -64,6 +71,12 @@ internal sealed class ReadPath(
         if (options.IsStrong || options.MinSequence > 0)
         {
             result = await AskPrimaryAsync(key, options);
+            return result with { ForwardReason = reason };
+        }
+
+        if (Cache.RefreshQueue.TryJoin(key, out Task? refresh))
+        {
+            result = await GetHotKeyAsync(key, options, refresh);
             return result with { ForwardReason = reason };
         }
 
@@ -77,7 +90,7 @@ internal sealed class ReadPath(
 
         // The result of a shared search may be older than this read allows, or older than its client's last write.
         bool isTooOld = MultiGetResult.IsKnown(result) && result.Age > options.EffectiveBound(StalenessBound);
-        if (isTooOld || (joinedEarlierSearch && IsSupersededAbsence(key, result)))
+        if (isTooOld || (joinedEarlierSearch && Cache.IsSuperseded(key, result)))
         {
             result = await AskPrimaryAsync(key, options);
         }
@@ -94,6 +107,7 @@ internal sealed class ReadPath(
     /// </summary>
     public async Task<ReadResult[]> ReadFirstAsync(string[] keys, ReadOptions options)
     {
+        poller.PollIfBehind(options);
         if (await FetchManyFromPrimaryAsync(keys, options) is { Length: > 0 } fetched)
         {
             return fetched;
@@ -113,6 +127,9 @@ internal sealed class ReadPath(
 
         return results;
     }
+
+    /// <summary>Fetches a batch of <see cref="CacheRefresher"/> from the primary, and caches the results.</summary>
+    public Task<ReadResult[]> RefreshAsync(string[] keys) => FetchManyFromPrimaryAsync(keys, options: default);
 
     /// <summary>The result for a key that the node <paramref name="name"/> cannot serve by itself.</summary>
     public static ReadResult NotCached(string name, ForwardReason reason)
@@ -135,6 +152,21 @@ internal sealed class ReadPath(
         }
 
         return NotCached(Name, reason);
+    }
+
+    // Reads a key of the RefreshQueue. The read shares a refresh through the cache, which refuses an outdated result.
+    private async Task<ReadResult> GetHotKeyAsync(string key, ReadOptions options, Task refresh)
+    {
+        if (options.AcceptsDefaultConsistency)
+        {
+            await refresh;
+            if (Cache.Find(key).ToResult(options, StalenessBound, Name) is { } refreshed)
+            {
+                return refreshed with { IsStored = true };
+            }
+        }
+
+        return await AskPrimaryAsync(key, options);
     }
 
     // Concurrent misses for one key share one search.
@@ -309,7 +341,7 @@ internal sealed class ReadPath(
     private ReadResult CacheAndReturn(string key, PeerReply fetched, ReadOptions options)
     {
         ReadResult result = ToResult(fetched);
-        return result with { IsStored = roleManager.LocalCache.TryAdd(key, result, options) };
+        return result with { IsStored = Cache.TryAdd(key, result, options) };
     }
 
     private ReadResult ToResult(PeerReply fetched)
@@ -331,9 +363,6 @@ internal sealed class ReadPath(
             FetchedFrom: fetched.Node == Name ? null : fetched.Node
         );
     }
-
-    private bool IsSupersededAbsence(string key, in ReadResult result) =>
-        result.ToCacheEntry(key) is { IsTombstone: true } absence && roleManager.LocalCache.IsSuperseded(absence);
 
     // True if a put or delete of a local-only entry could have changed the result. A local-only entry has the version
     // LogPosition.Zero.
@@ -361,7 +390,7 @@ internal sealed class ReadPath(
                 {
                     // The holder's entry is stale if this node already knows a later change of the key, such as a
                     // delete by its own client. The caller then asks the primary.
-                    return roleManager.LocalCache.IsSuperseded(fetched.Reply.Entry!) ? null : fetched;
+                    return Cache.IsSuperseded(fetched.Reply.Entry!) ? null : fetched;
                 }
             }
             else if (query.MasterHasNone)

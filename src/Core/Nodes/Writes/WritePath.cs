@@ -176,11 +176,7 @@ internal sealed class WritePath(
 
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
-            // The secondary serves reads from its store, so the store must apply the write before the client reads
-            // again. If the store now fails or hangs, the write is still done. So the wait has a timeout, and ignores
-            // errors. FailureReportingStore reports a failure of the store to the node.
-            Task applied = roleManager.Replication.OnAcknowledgedAsync(result.Version);
-            await applied.WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping).IgnoreFailure();
+            await roleManager.Replication.ApplyThroughAsync(result.Version);
         }
     }
 }

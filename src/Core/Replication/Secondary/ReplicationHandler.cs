@@ -79,19 +79,21 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     /// <summary>
-    /// Called when the primary has acknowledged a write that a client sent through this node. Applies the log through
-    /// that write, because the client may read the key on this node next. Otherwise this node would learn only with the
-    /// next batch that the write is committed.
+    /// Applies the log through a committed write of which a client of this node is about to learn, because the client
+    /// may read the key here next. Otherwise this node would apply the write only with the next batch.
     /// </summary>
-    public Task OnAcknowledgedAsync(LogPosition write)
+    public async Task ApplyThroughAsync(LogPosition write)
     {
-        if (roleManager.Views.Active is not { } view)
+        Batch? pending = context.State.Pending.Find(batch => batch.First <= write && write <= batch.Last);
+        if (pending is null || roleManager.Views.Active is not { } view)
         {
-            return Task.CompletedTask;
+            return;
         }
 
-        Batch? pending = context.State.Pending.Find(batch => batch.First <= write && write <= batch.Last);
-        return pending is null ? Task.CompletedTask : ApplyAsync(view, pending.Last);
+        // If the store now fails or hangs, the write is still done. So the wait has a timeout, and ignores errors.
+        // FailureReportingStore reports a failure of the store to the node.
+        Task applied = ApplyAsync(view, pending.Last);
+        await applied.WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping).IgnoreFailure();
     }
 
     /// <summary>Confirms that this node knows no newer epoch than the primary's.</summary>

@@ -36,7 +36,7 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     /// </summary>
     public void CountForwarded(HttpContext context, in ReadResult result, int keyCount = 1)
     {
-        if (result.ForwardReason != ForwardReason.None || result.Node != options.Name)
+        if (!result.IsHitAt(options.Name))
         {
             context.Features.Get<TrackedConnection>()?.Stats.AddForwarded(keyCount);
         }

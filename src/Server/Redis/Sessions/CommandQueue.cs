@@ -199,7 +199,7 @@ internal sealed class CommandQueue(Session session)
     // Returns whether a read has succeeded. Otherwise fails the command.
     private bool Accept(QueuedCommand command, in ReadResult read)
     {
-        command.IsForwarded = read.ForwardReason != ForwardReason.None;
+        command.IsForwarded = !read.IsHitAt(Services.Name);
         if (!MultiGetResult.IsKnown(read))
         {
             Fail([command], Failure.NothingDone(read.Detail));

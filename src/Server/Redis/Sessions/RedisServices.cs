@@ -90,6 +90,9 @@ internal sealed class RedisServices
 
     public int MaxValueBytes { get; }
 
+    /// <summary>The name of this node or gateway.</summary>
+    public string Name { get; init; } = "";
+
     public ConfigurationCopy Configuration { get; init; } = new(requiresTokens: false);
 
     /// <summary>False if the elements of blocking pops never return, as in Redis.</summary>

@@ -3,7 +3,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 
-namespace Diststore.Core.Nodes.Polling;
+namespace Diststore.Core.Gateways;
 
 /// <summary>
 /// Keeps a gateway's local cache fresh: polls a node for changes. The node delays its reply until the next change, for

@@ -3,8 +3,9 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
+using Diststore.Core.Nodes.Reads;
 
-namespace Diststore.Core.Nodes.Reads;
+namespace Diststore.Core.Gateways;
 
 /// <summary>
 /// Handles reads at a gateway. Serves fresh entries from the local cache, and fetches other entries from a node. Caches
@@ -25,8 +26,8 @@ internal sealed class CachedReads(
     string name,
     TimeSpan stalenessBound,
     TimeProvider time,
-    Func<string, ReadOptions, ValueTask<ReadResult>> fetch,
-    Func<MultiGetRequest, Task<ReadResult[]>> fetchMany
+    Func<string, ReadOptions, Destination, ValueTask<ReadResult>> fetch,
+    Func<MultiGetRequest, Destination, Task<ReadResult[]>> fetchMany
 )
 {
     /// <summary>
@@ -75,7 +76,7 @@ internal sealed class CachedReads(
             return new ValueTask<ReadResult>(NotCached(found, options));
         }
 
-        return new ValueTask<ReadResult>(HandleMissAsync(key, options));
+        return new ValueTask<ReadResult>(HandleMissAsync(cache, key, options));
     }
 
     /// <summary>Reads many keys. Strong reads are not supported.</summary>
@@ -95,13 +96,15 @@ internal sealed class CachedReads(
                 query,
                 MultiGetRequest.MaxValueBytes,
                 () => FindMany(query),
-                keys =>
-                    FetchAndCacheAsync(keys, query.Options, options => fetchMany(new MultiGetRequest(keys, options)))
+                keys => FetchManyAsync(keys, query.Options, DestinationOf(keys, query.Options))
             );
         }
 
         return MultiGetResult.Of(results, name, query.Keys.Length);
     }
+
+    /// <summary>Fetches a batch of <see cref="CacheRefresher"/>, and caches the results.</summary>
+    public Task<ReadResult[]> RefreshAsync(string[] keys) => FetchManyAsync(keys, options: default, Destination.Polled);
 
     private ReadResult[] FindMany(MultiGetRequest query) => [.. query.Keys.Select(key => Find(key, query.Options))];
 
@@ -126,12 +129,22 @@ internal sealed class CachedReads(
         return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail);
     }
 
-    private async Task<ReadResult> HandleMissAsync(string key, ReadOptions options)
+    private async Task<ReadResult> HandleMissAsync(LocalCache cache, string key, ReadOptions options)
     {
         // Only reads with the default consistency share a fetch.
         if (!options.AcceptsDefaultConsistency || options.MaxStale > TimeSpan.Zero)
         {
             return await FetchAsync(key, options);
+        }
+
+        // The read of a hot key shares a refresh through the cache, which refuses an outdated result.
+        if (cache.RefreshQueue.TryJoin(key, out Task? refresh))
+        {
+            await refresh;
+            if (cache.Find(key).ToResult(options, stalenessBound, name) is { } refreshed)
+            {
+                return refreshed with { ForwardReason = ForwardReason.Miss, IsStored = true };
+            }
         }
 
         ReadResult result = await JoinFetchAsync(key, options, out bool joinedEarlierFetch);
@@ -142,7 +155,7 @@ internal sealed class CachedReads(
             return await JoinFetchAsync(key, options, out _);
         }
 
-        if (joinedEarlierFetch && result.Age > stalenessBound)
+        if (joinedEarlierFetch && (result.Age > stalenessBound || cache.IsSuperseded(key, result)))
         {
             return await FetchAsync(key, options);
         }
@@ -164,10 +177,39 @@ internal sealed class CachedReads(
 
     private async Task<ReadResult> FetchAsync(string key, ReadOptions options)
     {
+        Destination destination = DestinationOf([key], options);
         ReadResult[] results = await FetchAndCacheAsync([key], options, async readOptions =>
-            [await fetch(key, readOptions)]
+            [await fetch(key, readOptions, destination)]
         );
         return results[0];
+    }
+
+    private Task<ReadResult[]> FetchManyAsync(string[] keys, ReadOptions options, Destination destination) =>
+        FetchAndCacheAsync(keys, options, readOptions =>
+            fetchMany(new MultiGetRequest(keys, readOptions), destination)
+        );
+
+    private Destination DestinationOf(string[] keys, in ReadOptions options)
+    {
+        if (options.IsStrong)
+        {
+            return Destination.Primary;
+        }
+
+        if (cache is null)
+        {
+            return Destination.AnyNode;
+        }
+
+        // If the polled node lacks the sequence too, this read makes it poll the primary. It then wakes this gateway.
+        if (options.MinSequence > cache.CurrentState.CompleteThrough?.Sequence)
+        {
+            return Destination.Polled;
+        }
+
+        // If a hot key has just changed, the cache nodes have dropped their copies too.
+        bool hasHotKey = Array.Exists(keys, key => cache.RefreshQueue.TryJoin(key, out _));
+        return hasHotKey ? Destination.Primary : Destination.AnyNode;
     }
 
     // Fetches entries, and caches them if possible. An entry can be too old for this gateway, if the node has a longer
