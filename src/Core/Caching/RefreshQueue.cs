@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
@@ -107,24 +106,29 @@ internal sealed class RefreshQueue
         }
     }
 
-    /// <summary>Records a read that has missed. Returns false if the key is not queued.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="refresh">
-    /// Completes when the batch that is fetching the key has ended. It is already complete if the key only waits.
-    /// </param>
-    public bool TryJoin(string key, [NotNullWhen(true)] out Task? refresh)
+    public bool Contains(string key)
+    {
+        lock (_lock)
+        {
+            return _items.ContainsKey(key);
+        }
+    }
+
+    /// <summary>
+    /// Records a read that has missed, and waits for the batch that is fetching its key, if any. The reader then
+    /// searches the cache again, because the cache refuses a result that is outdated.
+    /// </summary>
+    public Task JoinAsync(string key)
     {
         lock (_lock)
         {
             if (!_items.TryGetValue(key, out Item? item))
             {
-                refresh = null;
-                return false;
+                return Task.CompletedTask;
             }
 
             item.Credit = RefreshesPerRead - 1;
-            refresh = item.Batch?.Ended.Task ?? Task.CompletedTask;
-            return true;
+            return item.Batch?.Ended.Task ?? Task.CompletedTask;
         }
     }
 

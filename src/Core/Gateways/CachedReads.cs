@@ -137,14 +137,10 @@ internal sealed class CachedReads(
             return await FetchAsync(key, options);
         }
 
-        // The read of a hot key shares a refresh through the cache, which refuses an outdated result.
-        if (cache.RefreshQueue.TryJoin(key, out Task? refresh))
+        await cache.RefreshQueue.JoinAsync(key);
+        if (cache.Find(key).ToResult(options, stalenessBound, name) is { } refreshed)
         {
-            await refresh;
-            if (cache.Find(key).ToResult(options, stalenessBound, name) is { } refreshed)
-            {
-                return refreshed with { ForwardReason = ForwardReason.Miss, IsStored = true };
-            }
+            return refreshed with { ForwardReason = ForwardReason.Miss, IsStored = true };
         }
 
         ReadResult result = await JoinFetchAsync(key, options, out bool joinedEarlierFetch);
@@ -208,7 +204,7 @@ internal sealed class CachedReads(
         }
 
         // If a hot key has just changed, the cache nodes have dropped their copies too.
-        bool hasHotKey = Array.Exists(keys, key => cache.RefreshQueue.TryJoin(key, out _));
+        bool hasHotKey = Array.Exists(keys, cache.RefreshQueue.Contains);
         return hasHotKey ? Destination.Primary : Destination.AnyNode;
     }
 

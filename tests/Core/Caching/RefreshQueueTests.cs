@@ -71,16 +71,15 @@ public sealed class RefreshQueueTests
     {
         AddHot("key");
         Change("key");
-        Assert.True(Queue.TryJoin("key", out Task? whileWaiting));
-        Assert.True(whileWaiting.IsCompleted);
+        Assert.True(Queue.JoinAsync("key").IsCompleted);
         RefreshQueue.Batch batch = Queue.BeginBatch()!;
-        Assert.True(Queue.TryJoin("key", out Task? whileFetching));
+        Task whileFetching = Queue.JoinAsync("key");
         Assert.False(whileFetching.IsCompleted);
 
         Queue.EndBatch(batch, fetchedCount: 0);
 
         Assert.True(whileFetching.IsCompletedSuccessfully);
-        Assert.False(Queue.TryJoin("key", out _));
+        Assert.False(Queue.Contains("key"));
     }
 
     [Fact]

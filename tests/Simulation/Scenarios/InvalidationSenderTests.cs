@@ -73,26 +73,26 @@ public sealed class InvalidationSenderTests
     public void A_busy_key_is_announced_less_often_and_delays_no_other_key()
     {
         TimeSpan began = _cluster.Elapsed;
-        TimeSpan lastWrittenAt = _cluster.Call(_primary.Name, async () =>
-        {
-            for (int i = 0; i < 500; i++)
-            {
-                _ = _primary.Node!.WriteAsync(new Write("busy", [1])).AsTask();
-                await Task.Delay(TimeSpan.FromMilliseconds(1), _primary.Clock);
-            }
 
-            await _primary.Node!.WriteAsync(new Transaction([new("busy", [2]), new("other", [1])], []));
-            return _cluster.Elapsed;
-        });
-        _cluster.RunFor(TimeSpan.FromSeconds(1));
+        TimeSpan writtenAt = WriteBusily(times: 500, new Write("busy", [2]), new Write("other", [1]));
 
         TimeSpan[] times = TimesOf("busy");
-        Assert.InRange(times.Length, 5, (lastWrittenAt - began) / InvalidationSender.Pause / 2);
-        Assert.InRange(times[^1] - lastWrittenAt, -InvalidationSender.Pause, 2 * InvalidationSender.BusyKeyPause);
-        Assert.True(Assert.Single(TimesOf("other")) <= lastWrittenAt + (2 * InvalidationSender.Pause));
+        Assert.InRange(times.Length, 5, (writtenAt - began) / InvalidationSender.Pause / 2);
+        Assert.InRange(times[^1] - writtenAt, -InvalidationSender.Pause, 2 * InvalidationSender.BusyKeyPause);
+        Assert.True(Assert.Single(TimesOf("other")) <= writtenAt + (2 * InvalidationSender.Pause));
+    }
 
-        TimeSpan[] TimesOf(string key) =>
-            [.. _datagrams.Where(sent => sent.Keys.Contains(key)).Select(static sent => sent.SentAt)];
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(500, true)]
+    public void A_second_write_and_a_delete_do_not_wait_like_a_busy_key(int earlierWrites, bool isDelete)
+    {
+        for (int round = 0; round < 5; round++)
+        {
+            WriteBusily(earlierWrites, new Write("busy", isDelete ? null : [2]), new Write("other", [1]));
+
+            Assert.Equal(["busy", "other"], _datagrams.Last(static sent => sent.Keys.Contains("other")).Keys[^2..]);
+        }
     }
 
     [Fact]
@@ -111,6 +111,27 @@ public sealed class InvalidationSenderTests
 
         byte[] Read() => _cluster.Call(cacheNode, node => node.GetAsync(longKey, default)).Entry!.Value!;
     }
+
+    // Writes the key "busy" each millisecond, and then does the last writes. Returns the time of their reply.
+    private TimeSpan WriteBusily(int times, params Write[] last)
+    {
+        TimeSpan writtenAt = _cluster.Call(_primary.Name, async () =>
+        {
+            for (int i = 0; i < times; i++)
+            {
+                _ = _primary.WriteAsync(new Write("busy", [1]));
+                await Task.Delay(TimeSpan.FromMilliseconds(1), _primary.Clock);
+            }
+
+            await _primary.Node!.WriteAsync(new Transaction(last, []));
+            return _cluster.Elapsed;
+        });
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+        return writtenAt;
+    }
+
+    private TimeSpan[] TimesOf(string key) =>
+        [.. _datagrams.Where(sent => sent.Keys.Contains(key)).Select(static sent => sent.SentAt)];
 
     private WriteResult Write(Transaction transaction)
     {

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Replication;
 
@@ -17,9 +18,12 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
     /// <summary>The least time between two datagrams with changes.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>A key is <em>busy</em> if it was in so many datagrams in a row, and changes again at once.</summary>
+    public const int BusyKeyDatagrams = 4;
+
     /// <summary>
-    /// The time for which the changes of a <em>busy</em> key wait: one that changes again in the pause after its
-    /// datagram. Otherwise such a key would fill the datagrams, and nodes would drop it faster than they refresh it.
+    /// The time for which the puts of a busy key wait. Otherwise such a key would fill the datagrams, and nodes would
+    /// drop it faster than they refresh it. A delete never waits.
     /// </summary>
     public static readonly TimeSpan BusyKeyPause = TimeSpan.FromMilliseconds(30);
 
@@ -27,9 +31,12 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
     public static readonly TimeSpan HeartbeatPeriod = TimeSpan.FromSeconds(1);
 
     private readonly List<ChangedKey> _unsent = [];
-    private readonly HashSet<string> _justSent = []; // the keys of the last datagram, during its pause
-    private readonly Dictionary<string, ChangedKey> _busy = []; // the latest change of each busy key
+    private readonly Dictionary<string, ChangedKey> _busy = []; // the latest put of each busy key
+    private Task _sendingBusyKeys = Task.CompletedTask;
     private Task _sending = Task.CompletedTask;
+
+    // For each key of the last datagram, the number of datagrams in a row that had it. Empty while nothing is sent.
+    private Dictionary<string, int> _repetitions = [];
 
     /// <summary>Sends the changes of an applied batch: at once, or after the pause.</summary>
     public void OnApplied(Batch batch)
@@ -39,12 +46,12 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
             return;
         }
 
-        bool hadBusyKeys = _busy.Count > 0;
-        foreach (ChangedKey change in batch.Changes)
+        foreach (Entry entry in batch.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key)))
         {
-            if (_justSent.Contains(change.Key) || _busy.ContainsKey(change.Key))
+            var change = new ChangedKey(entry.Key, entry.Version);
+            if (IsBusy(entry.Key) && !entry.IsTombstone)
             {
-                _busy[change.Key] = change;
+                _busy[entry.Key] = change;
             }
             else
             {
@@ -52,9 +59,10 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
             }
         }
 
-        if (!hadBusyKeys && _busy.Count > 0)
+        if (_busy.Count > 0 && _sendingBusyKeys.IsCompleted)
         {
-            context.Supervise(SendBusyKeysLaterAsync());
+            _sendingBusyKeys = SendBusyKeysLaterAsync();
+            context.Supervise(_sendingBusyKeys);
         }
 
         StartSending();
@@ -76,6 +84,9 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
         }
     }
 
+    private bool IsBusy(string key) =>
+        _repetitions.GetValueOrDefault(key) >= BusyKeyDatagrams || _busy.ContainsKey(key);
+
     private void Enqueue(ChangedKey change)
     {
         // Nodes learn of longer keys by their polls.
@@ -91,6 +102,7 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
         foreach (ChangedKey change in _busy.Values)
         {
             Enqueue(change);
+            _repetitions[change.Key] = BusyKeyDatagrams; // the wait does not end the row
         }
 
         _busy.Clear();
@@ -111,10 +123,12 @@ internal sealed class InvalidationSender(NodeContext context, DatagramChannel ch
         while (_unsent.Count > 0)
         {
             int sent = channel.SendInvalidation(CollectionsMarshal.AsSpan(_unsent), context.Settings.UsesMulticast);
-            _justSent.UnionWith(_unsent.Take(sent).Select(static change => change.Key));
+            IEnumerable<string> keys = _unsent.Take(sent).Select(static change => change.Key).Distinct();
+            _repetitions = keys.ToDictionary(static key => key, key => _repetitions.GetValueOrDefault(key) + 1);
             _unsent.RemoveRange(0, sent);
             await context.Delay(Pause);
-            _justSent.Clear();
         }
+
+        _repetitions.Clear();
     }
 }

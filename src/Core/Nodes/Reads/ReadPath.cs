@@ -19,6 +19,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// <list type="number">
 /// <item><see cref="ReadDispatcher"/> tries this node's own data first. If the entry is missing or too old, the read
 /// continues here. So does a strong read, unless this node is the primary and holds the read lease.</item>
+/// <item>If <see cref="CacheRefresher"/> is fetching the key, the read waits for that copy.</item>
 /// <item>Concurrent reads of a key share one <em>search</em>, which consists of the following steps.</item>
 /// <item>A node that is not an in-sync master sends a who-has query. It fetches from the first
 /// <em>holder</em>: a node that responds that it has the key.</item>
@@ -67,16 +68,19 @@ internal sealed class ReadPath(
             return await AnswerOnlyIfCachedAsync(key, options, reason);
         }
 
-        ReadResult result;
-        if (options.IsStrong || options.MinSequence > 0)
+        if (options.AcceptsDefaultConsistency)
         {
-            result = await AskPrimaryAsync(key, options);
-            return result with { ForwardReason = reason };
+            await Cache.RefreshQueue.JoinAsync(key);
+            if (Cache.Find(key).ToResult(options, StalenessBound, Name) is { } refreshed)
+            {
+                return refreshed with { ForwardReason = reason, IsStored = true };
+            }
         }
 
-        if (Cache.RefreshQueue.TryJoin(key, out Task? refresh))
+        ReadResult result;
+        if (options.IsStrong || options.MinSequence > 0 || Cache.RefreshQueue.Contains(key))
         {
-            result = await GetHotKeyAsync(key, options, refresh);
+            result = await AskPrimaryAsync(key, options);
             return result with { ForwardReason = reason };
         }
 
@@ -152,21 +156,6 @@ internal sealed class ReadPath(
         }
 
         return NotCached(Name, reason);
-    }
-
-    // Reads a key of the RefreshQueue. The read shares a refresh through the cache, which refuses an outdated result.
-    private async Task<ReadResult> GetHotKeyAsync(string key, ReadOptions options, Task refresh)
-    {
-        if (options.AcceptsDefaultConsistency)
-        {
-            await refresh;
-            if (Cache.Find(key).ToResult(options, StalenessBound, Name) is { } refreshed)
-            {
-                return refreshed with { IsStored = true };
-            }
-        }
-
-        return await AskPrimaryAsync(key, options);
     }
 
     // Concurrent misses for one key share one search.
