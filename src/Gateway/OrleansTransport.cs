@@ -3,7 +3,7 @@ using Diststore.Contracts;
 using Diststore.Core.Gateways;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Connections.Cluster;
-using Diststore.Server.Http;
+using Diststore.Server.Hosting;
 using Orleans.Configuration;
 
 namespace Diststore.Gateway;

@@ -48,7 +48,8 @@ public sealed partial class LayerTests
     private static readonly string[][] CoreLayers =
     [
         ["Model", "Concurrency"],
-        ["Storage", "Caching", "Registry", "Paxos"],
+        ["Storage"],
+        ["Caching", "Registry", "Paxos"],
         ["Replication"],
         ["Nodes"],
         ["Gateways"],

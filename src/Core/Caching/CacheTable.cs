@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Storage;
 
 namespace Diststore.Core.Caching;
 

@@ -6,6 +6,7 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
+using Diststore.Server.Hosting;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Endpoints;
 using Diststore.Server.Http.Middleware;

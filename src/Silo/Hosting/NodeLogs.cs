@@ -1,6 +1,5 @@
 using Diststore.Grains.Events;
 using Diststore.Server.Hosting;
-using Diststore.Server.Http;
 using Diststore.Silo.Settings;
 
 namespace Diststore.Silo.Hosting;

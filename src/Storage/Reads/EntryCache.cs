@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
-using Diststore.Core.Caching;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Storage;
 using Diststore.Storage.Rows;
 
 namespace Diststore.Storage.Reads;

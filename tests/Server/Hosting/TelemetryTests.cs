@@ -1,7 +1,7 @@
-using Diststore.Server.Http;
+using Diststore.Server.Hosting;
 using OpenTelemetry.Resources;
 
-namespace Diststore.Server.Tests.Http;
+namespace Diststore.Server.Tests.Hosting;
 
 public sealed class TelemetryTests
 {

@@ -8,7 +8,7 @@ using OpenTelemetry.Metrics;
 using OpenTelemetry.Resources;
 using OpenTelemetry.Trace;
 
-namespace Diststore.Server.Http;
+namespace Diststore.Server.Hosting;
 
 /// <summary>
 /// Publishes metrics for Prometheus. If the standard environment variables name an OTLP receiver, also exports metrics,

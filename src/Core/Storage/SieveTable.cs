@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Core.Model.Entries;
 
-namespace Diststore.Core.Caching;
+namespace Diststore.Core.Storage;
 
 /// <summary>
 /// Entries in memory, bounded in bytes. SIEVE (Zhang et al., NSDI 2024) selects the entry to evict: a cursor, the
