@@ -5,10 +5,12 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;
 using Diststore.Server.Http;
+using Diststore.Server.Redis;
 using Orleans.Serialization;
 
 namespace Diststore.Gateway;
@@ -25,10 +27,10 @@ internal static class GatewayHostFactory
         builder.Configuration.AddConfiguration(configuration);
         log.AddTo(builder.Logging);
         builder.WebHost.UseKestrelCore();
-        builder.Services.AddDiststoreHttp(settings.ApplyTo);
+        builder.Services.AddDiststoreServer(settings.ToServerOptions(), settings.Certificate);
+        builder.AddHttpApi(settings);
         AddCluster(builder.Services, settings);
-        settings.Listen(builder);
-        settings.ListenForRedis(builder, GetStore);
+        builder.AddRedisApi(settings);
 
         WebApplication app = builder.Build();
         settings.LogConfiguration(app.Logger);
@@ -41,7 +43,6 @@ internal static class GatewayHostFactory
     private static void AddCluster(IServiceCollection services, GatewaySettings settings)
     {
         services.AddSingleton(settings);
-        services.AddSingleton(TimeProvider.System);
         services.AddSingleton(GatewayCache.Of(settings, TimeProvider.System));
         settings.AddConnectionGuard(services);
         services.AddSerializer();
@@ -59,6 +60,7 @@ internal static class GatewayHostFactory
         services.AddSingleton<ClusterDiststore>();
         services.AddSingleton<OperatorCalls>();
         services.AddSingleton<IDiststore>(GetStore);
+        services.AddSingleton<IMessageBus>(GetStore);
         services.AddSingleton<INodeAccess>(GetOperatorCalls);
         services.AddSingleton<IConfigurationChanger>(GetOperatorCalls);
         services.AddSingleton<IClusterEvents>(GetOperatorCalls);

@@ -2,12 +2,16 @@ using System.Net;
 using Diststore.Client;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
 using Diststore.Redis;
+using Diststore.Server.Hosting;
 using Diststore.Server.Http;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Redis;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
@@ -99,16 +103,16 @@ public sealed class DiststoreTestNode : IAsyncDisposable
 
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
+        var options = new ServerOptions { Name = Name };
+        configure?.Invoke(options);
+        builder.Services.AddDiststoreServer(options);
+        builder.Services.AddHttpApi(new HttpApiOptions(), options.Configuration.RequiresTokens);
         builder.ListenOn([IPAddress.Loopback], port: 0);
-        builder.Services.AddDiststoreHttp(options =>
-        {
-            options.Name = Name;
-            configure?.Invoke(options);
-        });
         if (services is not null)
         {
             var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), UsesLocalCache: false);
-            builder.ListenForRedis(port, _ => node);
+            builder.ListenForRedis(port);
+            builder.Services.AddSingleton<IMessageBus>(node).AddSingleton<IRedisLocator>(node);
         }
 
         builder.Services.AddSingleton(time);

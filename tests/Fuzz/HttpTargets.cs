@@ -10,8 +10,8 @@ using Diststore.Server.Http.Changes;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Limits;
-using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Fuzz;
@@ -35,8 +35,7 @@ internal static class HttpTargets
     ];
     private static readonly byte[] Value = new byte[100];
     private static readonly Entry Stored = new("k", Value, null, new LogPosition(1, 2));
-    private static readonly HostCheck Hosts = new([ServerOptions.Localhost, "a.example"]);
-    private static readonly ServerOptions Options = new() { MaxValueBytes = MaxValueBytes };
+    private static readonly HostCheck Hosts = new([HttpApiOptions.Localhost, "a.example"]);
 
     /// <summary>Returns an account with more memory than any input needs.</summary>
     public static ClientAccount NewAccount() => new(new MemoryBudget(1L << 32, TimeProvider.System), static _ => { });
@@ -174,7 +173,7 @@ internal static class HttpTargets
         HttpRequest request = new DefaultHttpContext().Request;
         (request.ContentType, request.ContentLength, request.Body) = (contentType, body.Length, new MemoryStream(body));
         (PostedForm? form, ApiProblem? error) = PostedForm
-            .ReadAsync(request, Options, NewAccount())
+            .ReadAsync(request, MaxValueBytes, NewAccount())
             .AsTask()
             .GetAwaiter()
             .GetResult();

@@ -73,7 +73,7 @@ public sealed class DeferredTaskTests
     public async Task A_job_above_the_usual_limit_for_writes_returns_and_so_does_the_next_one()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxValueBytes = 32 << 20,
+            static options => options.Limits.MaxValueBytes = new(32 << 20),
             nodeTime: _time
         );
         await LoseJobAsync(server, "large", bytes: 17 << 20);

@@ -176,7 +176,7 @@ public sealed class StreamTests
     {
         const int ValueBytes = 16 << 20; // two of them exceed the limit for reads
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxValueBytes = ValueBytes
+            options.Limits.MaxValueBytes = new(ValueBytes)
         );
         using Wire client = await server.ConnectAsync();
         string value = new('x', ValueBytes);

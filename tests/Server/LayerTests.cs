@@ -61,14 +61,14 @@ public sealed partial class LayerTests
         ["Access"],
         ["Settings"],
         ["Connections"],
-        ["Http", "Redis"],
         ["Hosting"],
+        ["Http", "Redis"],
     ];
 
     // The empty name stands for the files in Http itself.
     private static readonly string[][] HttpLayers =
     [
-        ["Routing"],
+        ["Routing", "Settings"],
         ["Responses"],
         ["Authorization"],
         ["Requests", "Changes", "Dashboard", "Middleware"],

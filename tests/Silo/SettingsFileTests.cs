@@ -107,10 +107,9 @@ public sealed class SettingsFileTests : IDisposable
         Assert.Equal(TimeSpan.FromHours(36), cluster.TombstoneRetention);
         Assert.Equal(TimeSpan.FromMinutes(5), cluster.RestartGrace);
         Assert.Equal(TimeSpan.FromHours(1), cluster.IdempotencyRetention);
-        var http = new ServerOptions();
-        node.ApplyTo(http);
-        Assert.Equal((1 << 20, 500), (http.MaxValueBytes, http.MaxConnections));
-        Assert.Equal((64L << 20, 50), (http.MaxClientMemory, http.MaxWatchers));
+        ServerOptions server = node.ToServerOptions();
+        Assert.Equal((1 << 20, 500), (server.MaxValueBytes, server.MaxConnections));
+        Assert.Equal((64L << 20, 50), (server.Limits.MaxClientMemory.Bytes, server.Limits.MaxWatchers));
         Assert.Equal(["not-a-secret-0123"], node.ClusterKeys);
     }
 

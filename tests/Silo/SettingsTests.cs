@@ -282,9 +282,7 @@ public sealed class SettingsTests
         Assert.Equal($"Diststore:Security:TokensFile names {file}, which is empty.", message);
         File.WriteAllText(file, $"ann read {new string('a', 64)}");
         IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(Configuration(("Security:TokensFile", file)), 2);
-        var http = new ServerOptions();
-        nodes[1].ApplyTo(http);
-        Assert.True(http.Configuration.RequiresTokens);
+        Assert.True(nodes[1].ToServerOptions().Configuration.RequiresTokens);
         Assert.Equal("ann", Assert.Single(nodes[1].Local.Tokens).Name);
 
         File.Delete(file);

@@ -652,15 +652,10 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    /// <summary>
-    /// The longest maintenance: the time for which an operator can announce that a master may be away.
-    /// </summary>
-    public static TimeSpan MaxMaintenance { get; } = TimeSpan.FromDays(1);
-
     /// <inheritdoc/>
     public async Task<RoleResult> StartMaintenanceAsync(string node, TimeSpan time)
     {
-        if (time < TimeSpan.Zero || time > MaxMaintenance)
+        if (time < TimeSpan.Zero || time > Maintenance.MaxDuration)
         {
             throw new ArgumentOutOfRangeException(nameof(time), time, "must be between zero and one day");
         }

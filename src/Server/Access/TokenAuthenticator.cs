@@ -11,7 +11,7 @@ namespace Diststore.Server.Access;
 /// the cluster stores instead of the token. The <i>digest</i> of a token is an HMAC of its hash, keyed with a random
 /// secret of this process. Owners are looked up by digest, so the duration of a look-up reveals nothing. Thread-safe.
 /// </summary>
-internal sealed class TokenAuthenticator(bool requiresTokens)
+public sealed class TokenAuthenticator(bool requiresTokens)
 {
     private const string SchemePrefix = "Bearer ";
 
@@ -19,9 +19,10 @@ internal sealed class TokenAuthenticator(bool requiresTokens)
 
     private volatile Dictionary<UInt128, TokenPrincipal> _ownersByDigest = [];
 
+    /// <summary>True if this process requires no access tokens.</summary>
     public bool AllowsEveryRequest => !requiresTokens;
 
-    public static byte[] HashOf(string token) => SHA256.HashData(Encoding.UTF8.GetBytes(token));
+    internal static byte[] HashOf(string token) => SHA256.HashData(Encoding.UTF8.GetBytes(token));
 
     /// <summary>Returns whether an <c>Authorization</c> header allows administrative requests.</summary>
     public bool IsAdmin(string? authorization) => AllowsEveryRequest || Find(authorization)?.Role == TokenRole.Admin;
@@ -45,7 +46,7 @@ internal sealed class TokenAuthenticator(bool requiresTokens)
     /// Replaces all tokens, and ends the requests of those that are gone or have changed. A token with an unknown role
     /// is left out. One caller at a time.
     /// </summary>
-    public void Replace(IEnumerable<AccessToken> tokens)
+    internal void Replace(IEnumerable<AccessToken> tokens)
     {
         Dictionary<UInt128, TokenPrincipal> former = _ownersByDigest;
         Dictionary<UInt128, TokenPrincipal> next = [];

@@ -13,7 +13,7 @@ namespace Diststore.Server.Access;
     "CA1001",
     Justification = "A CancellationTokenSource without a timer or a wait handle has nothing to dispose of."
 )]
-internal sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(IdentityWith(token.Role))
+public sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(IdentityWith(token.Role))
 {
     /// <summary>The name of the authentication scheme.</summary>
     public const string Scheme = "Bearer";
@@ -21,7 +21,7 @@ internal sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(Identi
     /// <summary>
     /// The <see cref="Name"/> that is shared by all access tokens of the setting <c>Security:Tokens</c>.
     /// </summary>
-    public const string NameOfSettingTokens = "Security:Tokens";
+    internal const string NameOfSettingTokens = "Security:Tokens";
 
     private readonly CancellationTokenSource _revoked = new();
     private readonly byte[] _id =
@@ -33,12 +33,15 @@ internal sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(Identi
     /// </summary>
     public ReadOnlySpan<byte> Id => _id;
 
-    public AccessToken Token => token;
+    internal AccessToken Token => token;
 
+    /// <inheritdoc cref="AccessToken.Role"/>
     public TokenRole Role => token.Role;
 
+    /// <inheritdoc cref="AccessToken.Name"/>
     public string Name => token.Name;
 
+    /// <inheritdoc cref="AccessToken.Prefix"/>
     public string? Prefix => token.Prefix;
 
     /// <summary>A cancellation token that is cancelled when the access token is no longer valid.</summary>
@@ -69,5 +72,5 @@ internal sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(Identi
     /// Cancels <see cref="Revoked"/>. Its callbacks run on another thread, because the caller holds the lock under
     /// which the tokens are replaced.
     /// </summary>
-    public void Revoke() => _ = _revoked.CancelAsync();
+    internal void Revoke() => _ = _revoked.CancelAsync();
 }

@@ -1,19 +1,15 @@
 using System.Diagnostics.Metrics;
 using System.Net;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Connections.Tls;
-using Diststore.Server.Http;
 using Diststore.Server.Limits;
-using Diststore.Server.Redis;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -181,12 +177,13 @@ public abstract record CommonSettings
         }
     }
 
+    /// <summary>True if the ports for clients also listen on 127.0.0.1.</summary>
+    public bool ListensOnLoopback =>
+        Node.ListenOnLoopback || (Security.PlainClients == PlainClients.Loopback && !IPAddress.IsLoopback(Address));
+
     // HttpAddress, unless clients would need TLS there and this process has no certificate.
     private IPAddress ClientAddress =>
         Certificate is not null || AllowsPlainClients(HttpAddress) ? HttpAddress : IPAddress.Loopback;
-
-    private bool ListensOnLoopback =>
-        Node.ListenOnLoopback || (Security.PlainClients == PlainClients.Loopback && !IPAddress.IsLoopback(Address));
 
     /// <summary>Returns the addresses of a port for clients: the given one, and 127.0.0.1 if that is set.</summary>
     public IReadOnlyList<IPAddress> WithLoopback(IPAddress address)
@@ -195,58 +192,26 @@ public abstract record CommonSettings
         return ListensOnLoopback && !includesLoopback ? [address, IPAddress.Loopback] : [address];
     }
 
-    /// <summary>Copies the settings that the HTTP API needs into <paramref name="http"/>.</summary>
-    public void ApplyTo(ServerOptions http)
-    {
-        http.Name = Node.Name;
-        http.AllowedHosts = ServerOptions.HostsOf(HttpAddress, Node.Name, Http.AllowedHosts);
-        if (ListensOnLoopback)
+    /// <summary>Returns whether clients may connect to an address of this process without TLS.</summary>
+    public bool AllowsPlainClients(IPAddress listening) =>
+        Security.PlainClients switch
         {
-            http.AllowedHosts = [.. http.AllowedHosts, ServerOptions.Localhost];
-        }
+            PlainClients.Anywhere => true,
+            PlainClients.Loopback => IPAddress.IsLoopback(listening),
+            _ => false,
+        };
 
-        http.Configuration = Configuration;
-        http.AuditsWrites = Security.AuditWrites;
-        http.MaxValueBytes = (int)Limits.MaxValueBytes.Bytes;
-        http.MaxConnections = Descriptors?.MaxConnections ?? Limits.MaxConnections;
-        http.OnMaxConnections = () => Descriptors?.OnReached();
-        http.MaxClientMemory = Limits.MaxClientMemory.Bytes;
-        http.MaxWatchers = Limits.MaxWatchers;
-        http.FailoverTimeout = Redis.FailoverTimeout.Value;
-        http.MaxCommandTime = Redis.MaxCommandTime.Value;
-        http.RequeuesPops = Redis.RequeuePops;
-    }
-
-    /// <summary>Serves the HTTP API from a host, with and without TLS as set, and the port for health checks.</summary>
-    public void Listen(WebApplicationBuilder builder)
-    {
-        builder.ListenOn(PlainHttpAddresses, Http.Port);
-        if (Certificate is not null)
+    /// <summary>Returns the options for <see cref="DiststoreServer.AddDiststoreServer"/>.</summary>
+    public ServerOptions ToServerOptions() =>
+        new()
         {
-            builder.ListenOn(WithLoopback(HttpAddress), Https.Port, Certificate);
-        }
-
-        HealthPort.Listen(builder, HealthAddresses, Http.HealthPort);
-    }
-
-    /// <summary>Serves the Redis protocol from a host that has the HTTP API, on the ports that are set.</summary>
-    public void ListenForRedis(WebApplicationBuilder builder, Func<IServiceProvider, IDiststore> store)
-    {
-        foreach ((_, int port) in RedisPorts)
-        {
-            foreach (IPAddress address in WithLoopback(RedisAddress))
-            {
-                var redisPort = new RedisPort(
-                    new IPEndPoint(address, port),
-                    UsesLocalCache: port == Redis.LocalCachePort,
-                    Certificate,
-                    RequiresTls: !AllowsPlainClients(address),
-                    RedisUrl
-                );
-                builder.ListenForRedis(redisPort, store);
-            }
-        }
-    }
+            Name = Node.Name,
+            Configuration = Configuration,
+            Limits = Limits,
+            Redis = Redis,
+            Descriptors = Descriptors,
+            AuditsWrites = Security.AuditWrites,
+        };
 
     /// <summary>Logs each change, and each own setting that is overruled. Call it before the first read.</summary>
     public void LogConfiguration(ILogger logger) =>
@@ -332,7 +297,7 @@ public abstract record CommonSettings
                 + "addresses at once. Set one address of this machine";
         }
 
-        if (Http.AllowedHosts is { } hosts && !ServerOptions.AreValidHosts(hosts.ToString()))
+        if (Http.AllowedHosts is { } hosts && !HttpOptions.AreValidHosts(hosts.ToString()))
         {
             yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
         }
@@ -377,14 +342,6 @@ public abstract record CommonSettings
             yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
         }
     }
-
-    private bool AllowsPlainClients(IPAddress listening) =>
-        Security.PlainClients switch
-        {
-            PlainClients.Anywhere => true,
-            PlainClients.Loopback => IPAddress.IsLoopback(listening),
-            _ => false,
-        };
 
     private static bool IsWildcard(IPAddress address) =>
         address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);

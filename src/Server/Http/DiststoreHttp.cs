@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using System.Net;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -13,17 +12,14 @@ using Diststore.Server.Http.Middleware;
 using Diststore.Server.Http.Requests;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
-using Diststore.Server.Limits;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Http;
@@ -37,67 +33,41 @@ public static class DiststoreHttp
     // Kestrel needs room for a whole request line.
     private const int RequestBufferBytes = MaxRequestLineBytes + (2 * 1024);
 
-    // The number of connections that the operating system queues until they are accepted. If the queue is full, a
-    // client tries again only after a second or more. Linux lowers the number to net.core.somaxconn, which is 4,096 by
-    // default.
-    private const int AcceptQueueLength = 4096;
-
-    /// <summary>Adds the services of the API: its options, Kestrel's limits and the metrics.</summary>
-    /// <param name="services">The services of a host that serves nothing else.</param>
-    /// <param name="configure">Configures the API.</param>
-    public static IServiceCollection AddDiststoreHttp(
-        this IServiceCollection services,
-        Action<ServerOptions>? configure = null
-    )
+    /// <summary>Adds the API with its ports. Call <see cref="DiststoreServer.AddDiststoreServer"/> first.</summary>
+    public static void AddHttpApi(this WebApplicationBuilder builder, CommonSettings settings)
     {
-        var options = new ServerOptions();
-        configure?.Invoke(options);
-        services.AddSingleton(options);
-        services.Configure<KestrelServerOptions>(kestrel => SetLimits(kestrel, options));
-        services.Configure<SocketTransportOptions>(static sockets =>
-        {
-            sockets.MaxReadBufferSize = ClientPorts.ReadAheadBytes;
-            sockets.MaxWriteBufferSize = ClientPorts.ResponseBufferBytes;
-            sockets.Backlog = AcceptQueueLength;
-            sockets.CreateBoundListenSocket = TcpOptions.CreateClientListener;
-
-            // Saves a switch of threads for each request and response. It is unsafe only for code that blocks, and the
-            // code of this API never blocks.
-            sockets.UnsafePreferInlineScheduling = true;
-        });
-        services.AddSingleton<SocketTransportFactory>();
-        services.AddSingleton<AcceptLimit>();
-        services.AddSingleton<IConnectionListenerFactory>(static provider =>
-            provider.GetRequiredService<AcceptLimit>()
+        IReadOnlyList<string> hosts = HttpApiOptions.HostsOf(
+            settings.HttpAddress,
+            settings.Node.Name,
+            settings.Http.AllowedHosts
         );
-        services.TryAddSingleton(TimeProvider.System);
-        services.AddSingleton(provider => new MemoryBudget(options.MaxClientMemory, Time(provider)));
-        services.AddSingleton(provider => new ConnectionLimit(
-            options.MaxConnections,
-            provider.GetRequiredService<MemoryBudget>(),
-            Time(provider),
-            provider.GetRequiredService<ILogger<ConnectionLimit>>(),
-            options.OnMaxConnections
-        ));
-        services.AddSingleton(static _ => new ClientScheduler());
-        services.AddSingleton<RequestStats>();
-        services.AddSingleton<IRequestStats>(static provider => provider.GetRequiredService<RequestStats>());
-        services.AddSingleton<IdempotentWriter>();
-        services.AddSingleton<FileWatcher>();
-        services.AddSingleton(provider => ActivatorUtilities.CreateInstance<AuditLog>(provider, options.AuditsWrites));
-        services.AddSingleton<HttpInstruments>();
-        services.AddSingleton<TlsRefusals>();
-        int handshakesPerSecond = ClientPorts.HandshakesPerCore * Environment.ProcessorCount;
-        services.AddSingleton(provider => new HandshakeQueue(handshakesPerSecond, Time(provider)));
+        var options = new HttpApiOptions
+        {
+            AllowedHosts = settings.ListensOnLoopback ? [.. hosts, HttpApiOptions.Localhost] : hosts,
+        };
+        builder.Services.AddHttpApi(options, settings.RequiresTokens);
+        builder.ListenOn(settings.PlainHttpAddresses, settings.Http.Port);
+        if (settings.Certificate is { } certificate)
+        {
+            builder.ListenOn(settings.WithLoopback(settings.HttpAddress), settings.Https.Port, certificate);
+        }
 
+        HealthPort.Listen(builder, settings.HealthAddresses, settings.Http.HealthPort);
+    }
+
+    /// <summary>Adds the services of the API, but no port.</summary>
+    internal static void AddHttpApi(this IServiceCollection services, HttpApiOptions options, bool requiresTokens)
+    {
+        services.AddSingleton(options);
+        services.AddOptions<KestrelServerOptions>().Configure<ServerOptions>(SetLimits);
+        services.AddSingleton<IdempotentWriter>();
+        services.AddSingleton<HttpInstruments>();
         services.AddRoutingCore();
         services.AddSingleton<ExactMatcherPolicy>();
         services.AddSingleton<MatcherPolicy>(static provider => provider.GetRequiredService<ExactMatcherPolicy>());
         services.AddHealthChecks().AddCheck<HealthRoutes>("ready");
 
-        services.AddSingleton(options.Configuration);
-        services.AddSingleton(options.Configuration.Tokens);
-        if (options.Configuration.RequiresTokens)
+        if (requiresTokens)
         {
             // This uses AddAuthenticationCore. AddAuthentication would also add ASP.NET's data protection, which writes
             // encryption keys into the home directory.
@@ -123,15 +93,10 @@ public static class DiststoreHttp
                 // This category would log each health probe while the node is not ready. The node logs the reason once.
                 .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
         );
-        services.AddTelemetry(options.Name);
-        return services;
     }
 
-    /// <summary>
-    /// Listens for HTTP/1.1, with TLS if there are certificates. Port 0 selects a free
-    /// port.
-    /// </summary>
-    public static WebApplicationBuilder ListenOn(
+    /// <summary>Listens for HTTP/1.1, with TLS if there are certificates. Port 0 selects a free port.</summary>
+    internal static void ListenOn(
         this WebApplicationBuilder builder,
         IReadOnlyList<IPAddress> addresses,
         int port,
@@ -140,19 +105,11 @@ public static class DiststoreHttp
     {
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
-            if (certificates is not null)
-            {
-                IServiceProvider services = kestrel.ApplicationServices;
-                services.GetRequiredService<FileWatcher>().Add(certificates);
-                certificates.Observe(services.GetRequiredService<IMeterFactory>(), Options(services).Name);
-            }
-
             foreach (IPAddress address in addresses)
             {
                 kestrel.Listen(address, port, ConfigureListener);
             }
         });
-        return builder;
 
         void ConfigureListener(ListenOptions listen)
         {
@@ -167,10 +124,6 @@ public static class DiststoreHttp
         }
     }
 
-    /// <summary>Returns whether an <c>Authorization</c> header allows administrative requests to this host.</summary>
-    public static bool IsAdmin(this IServiceProvider services, string? authorization) =>
-        services.GetRequiredService<TokenAuthenticator>().IsAdmin(authorization);
-
     /// <summary>
     /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
     /// <see cref="INodeAccess"/>, <see cref="IClusterStats"/> and <see cref="IClusterEvents"/>, and for changes of the
@@ -178,9 +131,7 @@ public static class DiststoreHttp
     /// </summary>
     public static void UseDiststore(this WebApplication app)
     {
-        IServiceProvider services = app.Services;
-        app.Lifetime.ApplicationStopping.Register(services.GetRequiredService<ConnectionLimit>().OnStopping);
-        HealthPort.Use(app, isReady: () => services.GetRequiredService<INodeAccess>().NotReadyReason is null);
+        HealthRoutes.UseHealthPort(app, () => app.Services.GetRequiredService<INodeAccess>().NotReadyReason is null);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<TrackingMiddleware>();
@@ -201,7 +152,7 @@ public static class DiststoreHttp
     /// <param name="reason">Returns the reason for the outage. Called from any thread.</param>
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
-        HealthPort.Use(app, isReady: static () => false);
+        HealthRoutes.UseHealthPort(app, isReady: static () => false);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<RequestCheckMiddleware>();
@@ -221,7 +172,7 @@ public static class DiststoreHttp
 
     private static void UseAuthorizationIfTokensAreSet(WebApplication app)
     {
-        if (Options(app.Services).Configuration.RequiresTokens)
+        if (app.Services.GetRequiredService<ServerOptions>().Configuration.RequiresTokens)
         {
             app.UseAuthentication();
             app.UseAuthorization();
@@ -241,14 +192,10 @@ public static class DiststoreHttp
         return next(context);
     }
 
-    private static ServerOptions Options(IServiceProvider services) => services.GetRequiredService<ServerOptions>();
-
-    private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
-
     private static void SetLimits(KestrelServerOptions kestrel, ServerOptions options)
     {
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxRequestBodySize = Math.Max(options.MaxFormBytes, JsonBody.MaxBytes);
+        kestrel.Limits.MaxRequestBodySize = Math.Max(PostedForm.MaxBytesFor(options.MaxValueBytes), JsonBody.MaxBytes);
         kestrel.Limits.MaxRequestLineSize = MaxRequestLineBytes;
         kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;

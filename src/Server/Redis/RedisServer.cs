@@ -2,14 +2,18 @@ using System.IO.Pipelines;
 using System.Net;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Resp;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
+using Diststore.Server.Hosting;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
+using Diststore.Server.Settings.Sections;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -30,7 +34,7 @@ namespace Diststore.Server.Redis;
 /// <param name="Certificates">If set, a connection that begins with a TLS handshake gets TLS.</param>
 /// <param name="RequiresTls">If true, connections without TLS are refused.</param>
 /// <param name="Announced">The address of this process for clients of Sentinel. All ports have the same one.</param>
-public sealed record RedisPort(
+internal sealed record RedisPort(
     IPEndPoint Endpoint,
     bool UsesLocalCache,
     CertificateFiles? Certificates = null,
@@ -38,39 +42,36 @@ public sealed record RedisPort(
     Uri? Announced = null
 );
 
-/// <summary>
-/// Adds the Redis protocol to a host that has the HTTP API. Both protocols share access tokens, limits, the audit log
-/// and statistics.
-/// </summary>
+/// <summary>Adds the Redis protocol to a host. Both nodes and gateways use this class.</summary>
 public static class RedisServer
 {
-    /// <summary>Listens on a port.</summary>
-    /// <param name="builder">The host.</param>
-    /// <param name="port">The port.</param>
-    /// <param name="store">Returns the node or the gateway.</param>
-    public static void ListenForRedis(
-        this WebApplicationBuilder builder,
-        RedisPort port,
-        Func<IServiceProvider, IDiststore> store
-    )
+    /// <summary>
+    /// Listens on the Redis ports that are set. Call <see cref="DiststoreServer.AddDiststoreServer"/> first. The host
+    /// must have the services <see cref="IDiststore"/> and <see cref="IMessageBus"/>, and a node also
+    /// <see cref="IRedisLocator"/>.
+    /// </summary>
+    public static void AddRedisApi(this WebApplicationBuilder builder, CommonSettings settings)
     {
-        ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.TryAddSingleton(services => new RedisServices(
-            store(services),
-            WaitTimesOf(services.GetRequiredService<ServerOptions>()),
-            services.GetService<TimeProvider>() ?? TimeProvider.System,
-            Random.Shared,
-            services.GetRequiredService<ILogger<RedisServices>>(),
-            services.GetRequiredService<ServerOptions>().MaxValueBytes,
-            services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
-        )
+        foreach ((_, int port) in settings.RedisPorts)
         {
-            Name = services.GetRequiredService<ServerOptions>().Name,
-            Configuration = services.GetRequiredService<ConfigurationCopy>(),
-            RequeuesPops = services.GetRequiredService<ServerOptions>().RequeuesPops,
-            YieldAsync = YieldOn(services.GetRequiredService<ClientScheduler>()),
-            MaxConnections = services.GetRequiredService<ServerOptions>().MaxConnections,
-        });
+            foreach (IPAddress address in settings.WithLoopback(settings.RedisAddress))
+            {
+                var redisPort = new RedisPort(
+                    new IPEndPoint(address, port),
+                    UsesLocalCache: port == settings.Redis.LocalCachePort,
+                    settings.Certificate,
+                    RequiresTls: !settings.AllowsPlainClients(address),
+                    settings.RedisUrl
+                );
+                builder.ListenForRedis(redisPort);
+            }
+        }
+    }
+
+    /// <summary>Listens on one port. All ports of a host share their services.</summary>
+    internal static void ListenForRedis(this WebApplicationBuilder builder, RedisPort port)
+    {
+        builder.Services.TryAddSingleton(CreateServices);
         builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<StallMonitor>();
@@ -79,9 +80,30 @@ public static class RedisServer
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
     }
 
-    private static WaitTimes WaitTimesOf(ServerOptions options) => new(options.FailoverTimeout, options.MaxCommandTime);
-
-    private static Func<ValueTask> YieldOn(ClientScheduler scheduler) => async () => await scheduler.Yield();
+    private static RedisServices CreateServices(IServiceProvider services)
+    {
+        var server = services.GetRequiredService<ServerOptions>();
+        var redis = services.GetRequiredService<RedisOptions>();
+        var scheduler = services.GetRequiredService<ClientScheduler>();
+        return new RedisServices(
+            services.GetRequiredService<IDiststore>(),
+            services.GetRequiredService<IMessageBus>(),
+            services.GetService<IRedisLocator>(),
+            new WaitTimes(redis.FailoverTimeout.Value, redis.MaxCommandTime.Value),
+            services.GetRequiredService<TimeProvider>(),
+            Random.Shared,
+            services.GetRequiredService<ILogger<RedisServices>>(),
+            server.MaxValueBytes,
+            services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
+        )
+        {
+            Name = server.Name,
+            Configuration = server.Configuration,
+            RequeuesPops = redis.RequeuePops,
+            YieldAsync = async () => await scheduler.Yield(),
+            MaxConnections = server.MaxConnections,
+        };
+    }
 
     private static void Configure(ListenOptions listen, RedisPort port)
     {
@@ -152,12 +174,12 @@ public static class RedisServer
     // would get WRONGPASS, after which many libraries give up.
     private static async Task WaitForTokensAsync(ConnectionContext connection, IServiceProvider services)
     {
-        ServerOptions options = services.GetRequiredService<ServerOptions>();
-        TimeProvider time = services.GetRequiredService<TimeProvider>();
+        var redis = services.GetRequiredService<RedisServices>();
+        TimeSpan timeout = redis.Cluster.Times.FailoverTimeout;
         CancellationToken stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed, stopping);
-        await options.Configuration.FirstRead.WaitAsync(options.FailoverTimeout, time, ended.Token).IgnoreFailure();
-        await services.GetRequiredService<ClientScheduler>().Yield();
+        await redis.Configuration.FirstRead.WaitAsync(timeout, redis.Cluster.Time, ended.Token).IgnoreFailure();
+        await redis.YieldAsync();
     }
 
     private static async Task<bool> BeginsWithTlsAsync(ConnectionContext connection)

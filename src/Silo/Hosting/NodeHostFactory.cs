@@ -1,6 +1,8 @@
 using System.Diagnostics.Metrics;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
@@ -11,6 +13,7 @@ using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Http;
+using Diststore.Server.Redis;
 using Diststore.Silo.Configuration;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Multicast;
@@ -22,7 +25,7 @@ using Orleans.Configuration;
 
 namespace Diststore.Silo.Hosting;
 
-/// <summary>Builds the host of one node: its silo, its sockets and its HTTP API.</summary>
+/// <summary>Builds the host of one node: its silo, its sockets and its APIs.</summary>
 internal sealed class NodeHostFactory(
     SiloSettings settings,
     IConfiguration configuration,
@@ -53,7 +56,7 @@ internal sealed class NodeHostFactory(
         builder.UseOrleans(silo => AddSilo(silo, store, clustering, fault));
         AddNode(builder.Services);
         AddHttp(builder);
-        settings.ListenForRedis(builder, static services => services.GetRequiredService<Node>());
+        builder.AddRedisApi(settings);
         builder.Services.AddHostedService(_ => new PortHandover(outageServer));
 
         WebApplication app = builder.Build();
@@ -149,7 +152,7 @@ internal sealed class NodeHostFactory(
         silo.Services.AddSingleton(store);
         silo.Services.AddSingleton(fault);
         silo.Services.Replace(ServiceDescriptor.Singleton<IFatalErrorHandler>(fault));
-        silo.Services.AddSingleton<OperatorCheck>(static provider => provider.IsAdmin);
+        silo.Services.AddSingleton<OperatorCheck>(settings.Configuration.Tokens.IsAdmin);
         silo.Services.AddSingleton<LocalSilo>();
         silo.Services.Replace(
             ServiceDescriptor.Singleton<ILocalSiloDetails>(static provider => provider.GetRequiredService<LocalSilo>())
@@ -206,7 +209,9 @@ internal sealed class NodeHostFactory(
     private void AddNode(IServiceCollection services)
     {
         services.AddSingleton(settings);
-        services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<Node>());
+        services.AddSingleton<IDiststore>(GetNode);
+        services.AddSingleton<IMessageBus>(GetNode);
+        services.AddSingleton<IRedisLocator>(GetNode);
         services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>().Access);
         services.AddSingleton<IConfigurationChanger, ConfigurationChanger>();
         services.AddSingleton<DatagramSockets>();
@@ -216,11 +221,13 @@ internal sealed class NodeHostFactory(
         services.AddHostedService<MulticastResponder>();
     }
 
+    private static Node GetNode(IServiceProvider services) => services.GetRequiredService<Node>();
+
     private void AddHttp(WebApplicationBuilder builder)
     {
         builder.WebHost.UseKestrelCore();
-        settings.Listen(builder);
-        builder.Services.AddDiststoreHttp(settings.ApplyTo);
+        builder.Services.AddDiststoreServer(settings.ToServerOptions(), settings.Certificate);
+        builder.AddHttpApi(settings);
     }
 
     // Stops the outage server, so that Kestrel can bind the port. PortHandover is the last hosted service that starts

@@ -323,7 +323,7 @@ public sealed partial class RedisImportTests
     {
         using RealRedis redis = await RealRedis.StartAsync();
         await using DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(static options =>
-            options.MaxValueBytes = 8 * MiB
+            options.Limits.MaxValueBytes = new(8 * MiB)
         );
         string value = new('x', 8 * MiB);
         await SendAsync(

@@ -1,7 +1,7 @@
 using System.Text;
 using CsCheck;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -42,14 +42,14 @@ public sealed class TransferTests : IAsyncLifetime
 
     private TestServer _from = null!;
     private TestServer _to = null!;
-    private ServerOptions _limits = null!;
+    private LimitsOptions _limits = null!;
 
     private string Export => _folder["export"];
 
     public async Task InitializeAsync()
     {
         _from = await TestServer.StartAsync();
-        _to = await TestServer.StartAsync(options => _limits = options);
+        _to = await TestServer.StartAsync(options => _limits = options.Limits);
     }
 
     public async Task DisposeAsync()
@@ -189,7 +189,7 @@ public sealed class TransferTests : IAsyncLifetime
     [Fact]
     public async Task An_import_takes_a_value_of_16_MiB_whose_bytes_are_all_escaped()
     {
-        await using TestServer to = await TestServer.StartAsync(static options => options.MaxValueBytes = 16 << 20);
+        await using TestServer to = await TestServer.StartAsync(static options => options.Limits.MaxValueBytes = new(16 << 20));
         _from.Store.Change(new Entry("zeros", new byte[16 << 20], null, new LogPosition(1, 1)));
         await CliRun.OfAsync(_from, "export", Export);
 
@@ -204,7 +204,7 @@ public sealed class TransferTests : IAsyncLifetime
         Fill(_from, 5_000);
         _from.Store.Change(new Entry("key04000", new byte[100_000], null, new LogPosition(1, 5_001)));
         await CliRun.OfAsync(_from, "export", Export);
-        _limits.MaxValueBytes = 90_000;
+        _limits.MaxValueBytes = new(90_000);
         CliRun first = await CliRun.OfAsync(_to, "import", Export);
         Assert.Equal(5, first.Code);
         Assert.Matches(
@@ -212,7 +212,7 @@ public sealed class TransferTests : IAsyncLifetime
             first.Error
         );
 
-        _limits.MaxValueBytes = 200_000;
+        _limits.MaxValueBytes = new(200_000);
         CliRun second = await CliRun.OfAsync(_to, "import", Export);
         Assert.Equal((0, "5000\t0\n", ""), (second.Code, second.Output, second.Error));
         Assert.Equal(Content(_from), Content(_to));

@@ -4,8 +4,11 @@ using System.Net.Sockets;
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
+using Diststore.Server.Hosting;
 using Diststore.Server.Http;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Builder;
@@ -47,24 +50,25 @@ public sealed class TestServer : IAsyncDisposable
     public HttpClient Client { get; }
 
     /// <summary>Starts a server. With <paramref name="outage"/>, the reason why its node is down.</summary>
-    public static async Task<TestServer> StartAsync(
+    internal static async Task<TestServer> StartAsync(
         Action<ServerOptions>? configure = null,
         TimeProvider? time = null,
         CertificateFiles? certificates = null,
         string? outage = null,
         Action<WebApplication>? addRoutes = null,
-        bool hasHealthPort = false
+        bool hasHealthPort = false,
+        HttpApiOptions? http = null
     )
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         var log = new TestLog();
         builder.Logging.ClearProviders().AddProvider(log).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
-        builder.Services.AddDiststoreHttp(options =>
-        {
-            options.Name = FakeStore.Name;
-            options.TlsHandshakeTimeout = Eventually.Timeout; // it runs on the system's clock
-            configure?.Invoke(options);
-        });
+
+        // The timeout of a handshake runs on the system's clock.
+        var options = new ServerOptions { Name = FakeStore.Name, TlsHandshakeTimeout = Eventually.Timeout };
+        configure?.Invoke(options);
+        builder.Services.AddDiststoreServer(options, certificates);
+        builder.Services.AddHttpApi(http ?? new HttpApiOptions(), options.Configuration.RequiresTokens);
         builder.Services.AddSingleton(time ?? AwakeTime.Clock);
         builder.Services.AddSingleton<IClusterStats>(static services => new FakeStats(
             services.GetRequiredService<IRequestStats>()

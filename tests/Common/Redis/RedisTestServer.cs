@@ -2,6 +2,8 @@ using System.Diagnostics.Metrics;
 using System.Net;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
@@ -11,12 +13,13 @@ using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Server.Connections.Tls;
-using Diststore.Server.Http;
+using Diststore.Server.Hosting;
 using Diststore.Server.Redis;
 using Diststore.Server.Redis.Cluster;
 using Diststore.Server.Redis.Sessions;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
+using Diststore.Server.Settings.Sections;
 using Diststore.Tests.Common.Http;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -26,7 +29,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Tests.Common.Redis;
 
-/// <summary>One node in memory with both ports of the Redis protocol.</summary>
+/// <summary>One node in memory with both ports of the Redis protocol, and without the HTTP API.</summary>
 internal sealed class RedisTestServer(
     WebApplication app,
     Node node,
@@ -42,7 +45,7 @@ internal sealed class RedisTestServer(
 
     /// <summary>The default times of the ports.</summary>
     public static WaitTimes Times { get; } =
-        new(new ServerOptions().FailoverTimeout, new ServerOptions().MaxCommandTime);
+        new(new RedisOptions().FailoverTimeout.Value, new RedisOptions().MaxCommandTime.Value);
 
     public Node Node => node;
 
@@ -104,11 +107,11 @@ internal sealed class RedisTestServer(
         builder.WebHost.UseKestrelCore();
         builder.Logging.AddProvider(log);
         builder.Services.AddSingleton(portTime ?? time);
-        builder.Services.AddDiststoreHttp(options =>
-        {
-            options.TlsHandshakeTimeout = Eventually.Timeout; // it runs on the system's clock
-            configure?.Invoke(options);
-        });
+        var options = new ServerOptions { TlsHandshakeTimeout = Eventually.Timeout }; // it runs on the system's clock
+        configure?.Invoke(options);
+        builder.Services.AddDiststoreServer(options, certificates);
+        IDiststore served = store?.Invoke(node) ?? node;
+        builder.Services.AddSingleton(served).AddSingleton((IMessageBus)served).AddSingleton((IRedisLocator)served);
         foreach (bool usesLocalCache in (bool[])[false, true])
         {
             var port = new RedisPort(
@@ -118,7 +121,7 @@ internal sealed class RedisTestServer(
                 requiresTls,
                 announced
             );
-            builder.ListenForRedis(port, _ => store?.Invoke(node) ?? node);
+            builder.ListenForRedis(port);
         }
 
         WebApplication app = builder.Build();
@@ -133,7 +136,7 @@ internal sealed class RedisTestServer(
 
     /// <summary>Returns the services of another process that uses this node through a store.</summary>
     public static RedisServices ServicesOn(IDiststore store, TimeProvider time) =>
-        new(store, Times, time, Random.Shared, NullLogger.Instance, Command.MaxBytes);
+        new(store, (IMessageBus)store, store as IRedisLocator, Times, time, Random.Shared, NullLogger.Instance, Command.MaxBytes) { RequeuesPops = true };
 
     public Task<Wire> ConnectAsync(bool usesLocalCache = false) =>
         Wire.ConnectAsync(new Uri(app.Urls.ElementAt(usesLocalCache ? 1 : 0)).Port);

@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using System.Net;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
-using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.Connections;
@@ -153,7 +153,7 @@ public sealed class NewConnectionsTests
     [Fact]
     public void A_pool_of_450_silent_connections_neither_waits_nor_is_evicted_with_the_default_memory()
     {
-        var connections = new NewConnections(new ServerOptions().MaxClientMemory / 8, _time);
+        var connections = new NewConnections(new LimitsOptions().MaxClientMemory.Bytes / 8, _time);
         for (int i = 0; i < 450; i++)
         {
             NewConnection pooled = connections.Add(client: null, maxCount: 10_000, () => _evicted.Add("pooled"));

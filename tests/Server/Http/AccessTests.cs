@@ -1,6 +1,7 @@
 using System.Net;
 using Diststore.Core.Model.Entries;
-using Diststore.Server.Settings;
+using Diststore.Server.Http.Settings;
+using Diststore.Server.Settings.Sections;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;
@@ -11,8 +12,7 @@ public sealed class AccessTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options =>
-            options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "Node-1")
+        _server = await TestServer.StartAsync(http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Loopback, "Node-1") }
         );
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
@@ -62,8 +62,7 @@ public sealed class AccessTests : IAsyncLifetime
     [Fact]
     public async Task A_server_without_a_list_of_hosts_serves_any_host()
     {
-        await using TestServer any = await TestServer.StartAsync(options =>
-            options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Any, "n")
+        await using TestServer any = await TestServer.StartAsync(http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Any, "n") }
         );
         Assert.Equal(200, (await any.SendAsync("GET /health/live HTTP/1.1\r\nHost: silo-1:8181\r\n\r\n")).Status);
     }
@@ -75,8 +74,7 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("node-1", 421)]
     public async Task The_servers_own_address_is_always_allowed(string host, int status)
     {
-        await using TestServer named = await TestServer.StartAsync(options =>
-            options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"])
+        await using TestServer named = await TestServer.StartAsync(http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"]) }
         );
         Assert.Equal(status, (await named.SendAsync($"GET /health/live HTTP/1.1\r\nHost: {host}\r\n\r\n")).Status);
     }
@@ -90,7 +88,7 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("http://a", false)]
     [InlineData("a b", false)]
     public void A_list_of_hosts_is_checked(string text, bool isGood) =>
-        Assert.Equal(isGood, ServerOptions.AreValidHosts(text));
+        Assert.Equal(isGood, HttpOptions.AreValidHosts(text));
 
     [Theory]
     [InlineData("Sec-Fetch-Site: cross-site", 403)]

@@ -15,7 +15,7 @@ public sealed class BadInputTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options => options.MaxValueBytes = Limit);
+        _server = await TestServer.StartAsync(options => options.Limits.MaxValueBytes = new(Limit));
 
     public async Task DisposeAsync()
     {

@@ -23,7 +23,7 @@ public sealed class FullBudgetTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync(
-            options => (options.MaxValueBytes, options.MaxClientMemory) = (Unit, 8 * Unit),
+            options => (options.Limits.MaxValueBytes, options.Limits.MaxClientMemory) = (new(Unit), new(8 * Unit)),
             _time,
             addRoutes: static app => app.MapGet("/busy", RespondWhileWorkersAreBusyAsync)
         );

@@ -3,7 +3,6 @@ using System.Net.Sockets;
 using System.Text;
 using Diststore.Core.Model.Health;
 using Diststore.Server.Connections;
-using Diststore.Server.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -42,7 +41,7 @@ public sealed class HealthPortTests
     public async Task Nothing_else_is_served_although_the_API_needs_no_token()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.AllowedHosts = ["localhost"],
+            http: new() { AllowedHosts = ["localhost"] },
             hasHealthPort: true
         );
         foreach (string request in (string[])["GET /v1/cluster", "GET /metrics", "GET /ui/", "POST /health/live"])

@@ -149,7 +149,7 @@ public sealed class HttpsTests : IDisposable
     public async Task Handshakes_count_as_connections()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => (options.MaxConnections, options.TlsHandshakeTimeout) = (2, TimeSpan.FromHours(1)),
+            static options => (options.Limits.MaxConnections, options.TlsHandshakeTimeout) = (2, TimeSpan.FromHours(1)),
             certificates: _folder.Open()
         );
         using TcpClient silent = await TlsClients.OpenAsync(server);

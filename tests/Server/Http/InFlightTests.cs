@@ -26,7 +26,7 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync(
-            options => (options.MaxValueBytes, options.MaxClientMemory) = (2 * Unit, 8 * Unit),
+            options => (options.Limits.MaxValueBytes, options.Limits.MaxClientMemory) = (new(2 * Unit), new(8 * Unit)),
             _time
         );
         _memory = _server.Services.GetRequiredService<MemoryBudget>();
@@ -180,7 +180,7 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task Connections_with_unread_responses_are_replaced(string request)
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 1, time);
+        await using TestServer server = await TestServer.StartAsync(options => options.Limits.MaxConnections = 1, time);
         server.Store.Change(new Entry("short", [1], null, new LogPosition(1, 1)));
         await FillAsync(server, time, request);
         Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.AdvanceSeconds(1)));
@@ -192,7 +192,7 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task Connections_with_stalled_bodies_are_replaced(string begin)
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 1, time);
+        await using TestServer server = await TestServer.StartAsync(options => options.Limits.MaxConnections = 1, time);
         NetworkStream slow = await SendAsync(
             $"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{begin}",
             port: server.Port
@@ -227,7 +227,7 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task At_the_limit_the_longest_idle_connection_is_closed_or_else_the_new_one()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 3, time);
+        await using TestServer server = await TestServer.StartAsync(options => options.Limits.MaxConnections = 3, time);
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
         NetworkStream[] idle = new NetworkStream[3];
         for (int i = 0; i < 3; i++)

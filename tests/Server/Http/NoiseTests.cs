@@ -350,7 +350,7 @@ public sealed class NoiseTests(ITestOutputHelper output)
     {
         TestServer server = await TestServer.StartAsync(static options =>
         {
-            options.MaxValueBytes = MaxValueBytes;
+            options.Limits.MaxValueBytes = new(MaxValueBytes);
             options.UseAdminTokens("t");
         });
         // Streams end as soon as they have sent what there is.

@@ -47,7 +47,7 @@ public sealed class OutageApiTests
     public async Task A_foreign_host_learns_no_reason()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.AllowedHosts = ["here"],
+            http: new() { AllowedHosts = ["here"] },
             outage: Reason
         );
         Answer answer = await server.SendAsync("GET", "/health/ready");

@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Connections;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Tests.Http;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -356,6 +357,36 @@ public sealed class AccessTests
                 return null;
             }
         }
+    }
+
+    [Fact]
+    public async Task A_host_without_the_HTTP_API_checks_tokens_and_serves_a_replaced_certificate()
+    {
+        var time = new TestTime();
+        using TrialAuthority authority = CertificateFolder.NewAuthority();
+        using var folder = new CertificateFolder(authority);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            static options => options.UseTokens(Tokens),
+            certificates: folder.Open(time: time),
+            requiresTls: true,
+            portTime: time
+        );
+        Assert.Null(server.Services.GetService<HttpApiOptions>());
+
+        IssuedCertificate next = CertificateFolder.Issue(authority);
+        folder.Replace(next);
+        time.AdvanceSeconds(2);
+
+        using X509Certificate2 expected = CertificateFolder.WithKey(next);
+        using Wire client = await server.ConnectAsync();
+        await client.BeginTlsAsync(
+            new SslClientAuthenticationOptions
+            {
+                TargetHost = "localhost",
+                RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
+            }
+        );
+        Assert.Equal(["-NOAUTH", "+OK", "+OK", "v"], await CodesAsync(client, "GET k", "AUTH a", "SET k v", "GET k"));
     }
 
     [Fact]

@@ -201,7 +201,7 @@ public sealed class BlockingTests
     [Fact]
     public async Task Blocked_clients_count_like_subscribers_and_do_not_delay_a_stop()
     {
-        RedisTestServer server = await RedisTestServer.StartAsync(static options => options.MaxConnections = 3);
+        RedisTestServer server = await RedisTestServer.StartAsync(static options => options.Limits.MaxConnections = 3);
         using Wire worker = await BlockAsync(server, "BLPOP k 0"),
             refused = await server.ConnectAsync();
 

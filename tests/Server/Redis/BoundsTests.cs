@@ -127,7 +127,7 @@ public sealed class BoundsTests
     {
         const long Limit = 16 * MiB;
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxClientMemory = Limit
+            options.Limits.MaxClientMemory = new(Limit)
         );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire client = await server.ConnectAsync();
@@ -173,7 +173,7 @@ public sealed class BoundsTests
     public async Task At_the_limit_of_connections_the_idle_one_gives_way()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxConnections = 1
+            options.Limits.MaxConnections = 1
         );
         using Wire idle = await server.ConnectAsync();
         await idle.AskAsync("PING");

@@ -21,7 +21,7 @@ public sealed class ConnectionLimitTests
     public async Task Subscribers_get_half_of_the_connections(string command)
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxConnections = 5
+            options.Limits.MaxConnections = 5
         );
         ConnectionLimit limit = server.Services.GetRequiredService<ConnectionLimit>();
         using Wire resets = await server.ConnectAsync(),
@@ -51,7 +51,7 @@ public sealed class ConnectionLimitTests
     public async Task A_client_beyond_the_limit_gets_the_error_of_Redis_and_the_log_has_one_line()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxConnections = 1,
+            static options => options.Limits.MaxConnections = 1,
             portTime: new TestTime()
         );
         using Wire busy = await server.ConnectAsync();

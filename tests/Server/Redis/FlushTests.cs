@@ -72,7 +72,7 @@ public sealed class FlushTests
         const int MaxBytes = 16 << 20;
         var time = new TestTime();
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxClientMemory = MaxBytes,
+            static options => options.Limits.MaxClientMemory = new(MaxBytes),
             portTime: time,
             store: node => new SlowStore(node)
             {

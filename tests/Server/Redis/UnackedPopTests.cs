@@ -455,7 +455,7 @@ public sealed class UnackedPopTests
     public async Task Without_requeuing_a_semaphore_gains_no_permit()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.RequeuesPops = false,
+            static options => options.Redis.RequeuePops = false,
             nodeTime: _nodeTime
         );
         using Wire holder = await server.ConnectAsync();

@@ -41,7 +41,7 @@ public sealed class UnreadRepliesTests
     public async Task Beyond_the_memory_limit_such_a_pipeline_stalls_until_its_connection_is_closed()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxClientMemory = 4 * MiB,
+            static options => options.Limits.MaxClientMemory = new(4 * MiB),
             portTime: _time
         );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
@@ -68,7 +68,7 @@ public sealed class UnreadRepliesTests
         const int ReplyBytes = 16_000_000;
         const int Budget = 32 * MiB;
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxClientMemory = Budget
+            options.Limits.MaxClientMemory = new(Budget)
         );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();
         using Wire good = await server.ConnectAsync();
@@ -97,7 +97,7 @@ public sealed class UnreadRepliesTests
         const int Commands = 300;
         string value = new('x', 100_000);
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxClientMemory = 8 * MiB,
+            static options => options.Limits.MaxClientMemory = new(8 * MiB),
             portTime: _time
         );
         using Wire client = await ConnectWithSmallBuffersAsync(server);
@@ -147,7 +147,7 @@ public sealed class UnreadRepliesTests
         const int Clients = 20;
         const int BufferBytes = 400 * 1024; // of one connection, in the node and in the system
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxClientMemory = MiB,
+            static options => options.Limits.MaxClientMemory = new(MiB),
             portTime: _time
         );
         using Wire good = await server.ConnectAsync();
@@ -181,7 +181,7 @@ public sealed class UnreadRepliesTests
     public async Task Replies_inside_a_transaction_count_against_the_memory_limit()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxClientMemory = MiB
+            options.Limits.MaxClientMemory = new(MiB)
         );
         using Wire client = await server.ConnectAsync();
 
@@ -194,7 +194,7 @@ public sealed class UnreadRepliesTests
     public async Task A_message_reaches_all_subscribers_even_if_the_memory_suffices_only_for_a_few_at_once()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxClientMemory = 4 * MiB,
+            static options => options.Limits.MaxClientMemory = new(4 * MiB),
             portTime: _time
         );
         var subscribers = new List<Wire>();
@@ -218,7 +218,7 @@ public sealed class UnreadRepliesTests
     public async Task A_pipeline_that_has_met_the_memory_limit_goes_on_when_memory_is_free_again()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            static options => options.MaxClientMemory = 64 * MiB,
+            static options => options.Limits.MaxClientMemory = new(64 * MiB),
             portTime: _time
         );
         MemoryBudget memory = server.Services.GetRequiredService<MemoryBudget>();

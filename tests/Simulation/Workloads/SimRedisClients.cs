@@ -1,6 +1,8 @@
 using System.Globalization;
 using System.Text;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Server.Redis.Cluster;
@@ -89,7 +91,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         Pump pump,
         WaitTimes times,
         int maxValueBytes = MaxValueBytes
-    ) => new(store, times, clock, pump.Random, NullLogger.Instance, maxValueBytes);
+    ) => new(store, (IMessageBus)store, store as IRedisLocator, times, clock, pump.Random, NullLogger.Instance, maxValueBytes) { RequeuesPops = true };
 
     /// <summary>Splits a command at its spaces.</summary>
     public static RespRequest RequestOf(string command) =>

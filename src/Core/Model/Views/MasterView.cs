@@ -166,6 +166,9 @@ public sealed record Maintenance(
     [property: Id(2)] Maintenance? Next = null
 )
 {
+    /// <summary>The longest time for which an operator can announce that a master may be away.</summary>
+    public static TimeSpan MaxDuration { get; } = TimeSpan.FromDays(1);
+
     /// <summary>Returns the items of a list. <see langword="null"/> stands for the empty list.</summary>
     public static IEnumerable<Maintenance> All(Maintenance? list)
     {

@@ -1,7 +1,8 @@
 using System.Net;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
-using Diststore.Server.Settings;
+using Diststore.Server.Http.Settings;
+using Diststore.Server.Settings.Sections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 
@@ -33,7 +34,7 @@ internal sealed class HostCheck
 
     public HostCheck(IReadOnlyList<string> allowed)
     {
-        if (allowed.Count == 0 || allowed.Contains(ServerOptions.AnyHost))
+        if (allowed.Count == 0 || allowed.Contains(HttpOptions.AnyHost))
         {
             return;
         }
@@ -52,7 +53,7 @@ internal sealed class HostCheck
             }
         }
 
-        _allowsLoopback = _allowedNames.Contains(ServerOptions.Localhost);
+        _allowsLoopback = _allowedNames.Contains(HttpApiOptions.Localhost);
     }
 
     /// <summary>Returns why a request is denied, or null.</summary>

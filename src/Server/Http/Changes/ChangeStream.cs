@@ -4,8 +4,9 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Server.Connections;
 using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Limits;
-using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Changes;
@@ -21,7 +22,8 @@ internal sealed class ChangeStream(
     ChangeFilter filter,
     ChangeFeed feed,
     ClientScheduler scheduler,
-    ServerOptions options,
+    HttpApiOptions options,
+    LimitsOptions limits,
     TimeProvider time
 )
 {
@@ -133,7 +135,7 @@ internal sealed class ChangeStream(
 
     private void KeepIfFits(FeedPage page)
     {
-        long bytes = page.BytesToReserve(options.MaxClientMemory);
+        long bytes = page.BytesToReserve(limits.MaxClientMemory.Bytes);
         if (_account.TryReserve(Math.Max(0, bytes - _account.HeldBytes), ReservationMode.CanPause))
         {
             _page = page;

@@ -7,7 +7,8 @@ using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Changes;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
-using Diststore.Server.Settings;
+using Diststore.Server.Http.Settings;
+using Diststore.Server.Settings.Sections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -20,7 +21,8 @@ namespace Diststore.Server.Http.Endpoints;
 /// </summary>
 internal sealed class ChangeRoutes(
     IDiststore diststore,
-    ServerOptions options,
+    HttpApiOptions options,
+    LimitsOptions limits,
     ConnectionLimit connections,
     TimeProvider time,
     ClientScheduler scheduler,
@@ -145,13 +147,13 @@ internal sealed class ChangeRoutes(
 
     private async Task ServeWithinLimitsAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
     {
-        if (Interlocked.Increment(ref _openStreams) > options.MaxWatchers)
+        if (Interlocked.Increment(ref _openStreams) > limits.MaxWatchers)
         {
             Interlocked.Decrement(ref _openStreams);
             await ResponseWriter.WriteUnavailableAsync(
                 context,
                 ProblemType.Busy,
-                $"this process already serves {options.MaxWatchers} streams of changes"
+                $"this process already serves {limits.MaxWatchers} streams of changes"
             );
             return;
         }
@@ -192,7 +194,7 @@ internal sealed class ChangeRoutes(
             context.RequestAborted,
             lifetime.ApplicationStopping
         );
-        var stream = new ChangeStream(context, since, filter, _feed, scheduler, options, time);
+        var stream = new ChangeStream(context, since, filter, _feed, scheduler, options, limits, time);
         FeedPage first = await stream.StartAsync(ended.Token);
         if (first.Refusal is { } refusal)
         {

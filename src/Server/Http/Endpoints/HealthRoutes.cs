@@ -1,7 +1,11 @@
 using System.Text;
 using Diststore.Core.Model;
+using Diststore.Server.Connections;
+using Diststore.Server.Http.Middleware;
 using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Routing;
 using Diststore.Server.Settings;
+using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -38,6 +42,27 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
         }
 
         return Task.FromResult(HealthCheckResult.Healthy());
+    }
+
+    /// <summary>Answers all requests of the health port. Call it first, so that none of them reaches the API.</summary>
+    public static void UseHealthPort(WebApplication app, Func<bool> isReady) =>
+        app.MapWhen(
+            static context => context.Features.Get<HealthPort>() is not null,
+            branch => branch.UseMiddleware<RequestCheckMiddleware>().Run(context => SendStatusAsync(context, isReady))
+        );
+
+    // Sends only a status. The port has no TLS, and is open to clients that Https:ClientCaFile would refuse.
+    private static Task SendStatusAsync(HttpContext context, Func<bool> isReady)
+    {
+        context.Response.Headers.Connection = "close"; // otherwise HealthPort.Lifetime could end during a later check
+        context.Response.StatusCode = context.Request.Path.Value switch
+        {
+            _ when !context.Request.IsRead() => StatusCodes.Status404NotFound,
+            "/health/live" => StatusCodes.Status200OK,
+            "/health/ready" => isReady() ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable,
+            _ => StatusCodes.Status404NotFound,
+        };
+        return Task.CompletedTask;
     }
 
     private static Task WriteAsync(HttpContext context, HealthReport report)

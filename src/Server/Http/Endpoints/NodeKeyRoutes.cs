@@ -4,8 +4,9 @@ using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
+using Diststore.Server.Http.Settings;
 using Diststore.Server.Limits;
-using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Hosting;
 
@@ -18,7 +19,8 @@ namespace Diststore.Server.Http.Endpoints;
 /// </summary>
 internal sealed class NodeKeyRoutes(
     INodeAccess nodes,
-    ServerOptions options,
+    HttpApiOptions options,
+    LimitsOptions limits,
     TimeProvider time,
     IHostApplicationLifetime lifetime
 )
@@ -79,7 +81,7 @@ internal sealed class NodeKeyRoutes(
 
         // A connection gets at most half of the budget.
         ClientAccount account = context.GetAccount();
-        if (!account.TryReserve(Math.Min(PageBytes, options.MaxClientMemory / 2)))
+        if (!account.TryReserve(Math.Min(PageBytes, limits.MaxClientMemory.Bytes / 2)))
         {
             await Problems.WriteAsync(context, ApiProblem.Busy);
             return;

@@ -176,7 +176,11 @@ internal sealed class PlainRoutes(
             return;
         }
 
-        (PostedForm? form, ApiProblem? error) = await PostedForm.ReadAsync(context.Request, options, account);
+        (PostedForm? form, ApiProblem? error) = await PostedForm.ReadAsync(
+            context.Request,
+            options.MaxValueBytes,
+            account
+        );
         if (form is null)
         {
             await Problems.WriteAsync(context, error!);

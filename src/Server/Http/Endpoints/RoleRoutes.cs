@@ -1,7 +1,7 @@
 using System.Globalization;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Registry;
+using Diststore.Core.Model.Views;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
@@ -17,7 +17,7 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterStats stats, ICluste
 {
     // The error for an invalid query parameter "for", the duration of the maintenance.
     private static readonly string InvalidDurationMessage =
-        $"the parameter for takes 1 to {MasterRegistry.MaxMaintenance.TotalSeconds:F0} seconds, "
+        $"the parameter for takes 1 to {Maintenance.MaxDuration.TotalSeconds:F0} seconds, "
         + "or 0 to end the maintenance";
 
     public Task StepDownAsync(HttpContext context, RequestTarget target)
@@ -45,7 +45,7 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterStats stats, ICluste
         }
 
         bool isNumber = int.TryParse(parameters[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds);
-        if (!isNumber || seconds > MasterRegistry.MaxMaintenance.TotalSeconds)
+        if (!isNumber || seconds > Maintenance.MaxDuration.TotalSeconds)
         {
             return Problems.WriteBadRequestAsync(context, InvalidDurationMessage);
         }

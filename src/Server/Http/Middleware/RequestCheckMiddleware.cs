@@ -3,7 +3,7 @@ using Diststore.Server.Access;
 using Diststore.Server.Http.Authorization;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
-using Diststore.Server.Settings;
+using Diststore.Server.Http.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Primitives;
@@ -11,7 +11,7 @@ using Microsoft.Extensions.Primitives;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>Checks the target, transfer coding, host and origin of every request.</summary>
-internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions options, TokenAuthenticator tokens)
+internal sealed class RequestCheckMiddleware(RequestDelegate next, HttpApiOptions options, TokenAuthenticator tokens)
 {
     private static readonly ApiProblem UnknownCoding = new(
         StatusCodes.Status501NotImplemented,

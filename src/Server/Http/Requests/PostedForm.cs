@@ -5,7 +5,6 @@ using Diststore.Server.Formats;
 using Diststore.Server.Http.Responses;
 using Diststore.Server.Http.Routing;
 using Diststore.Server.Limits;
-using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.Net.Http.Headers;
@@ -27,12 +26,15 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
         $"this route takes a form: {UrlEncoded} or {Multipart} with the fields key and value"
     );
 
+    /// <summary>Returns the maximum length of a form. Percent-encoding can triple the length of a value.</summary>
+    public static int MaxBytesFor(int maxValueBytes) => checked((3 * maxValueBytes) + (64 * 1024));
+
     /// <summary>
     /// Returns the form in a request's body, or an error. Reserves the form's memory in <paramref name="account"/>.
     /// </summary>
     public static async ValueTask<(PostedForm? Form, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
-        ServerOptions options,
+        int maxValueBytes,
         ClientAccount account
     )
     {
@@ -48,19 +50,18 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
             return (null, NotAForm);
         }
 
-        int maxBytes = (int)Math.Min(options.MaxFormBytes, Array.MaxLength);
         (byte[]? body, ApiProblem? error) = await RequestBody.ReadAsync(
             request,
-            maxBytes,
+            MaxBytesFor(maxValueBytes),
             account,
-            ApiProblem.ValueTooLarge(options.MaxValueBytes)
+            ApiProblem.ValueTooLarge(maxValueBytes)
         );
         if (body is null)
         {
             return (null, error);
         }
 
-        var fields = new FormFields(options.MaxValueBytes);
+        var fields = new FormFields(maxValueBytes);
         if (isMultipart)
         {
             string? boundary = HeaderUtilities.RemoveQuotes(type.Boundary).Value;

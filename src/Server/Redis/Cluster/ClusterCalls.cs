@@ -24,13 +24,9 @@ internal sealed class ClusterCalls
     private volatile StrongBox<long>? _stoppingSince; // a timestamp
     private volatile bool _needsKeyReports;
 
-    /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
-    /// <param name="times">The times for which commands wait.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="logger">The log.</param>
-    /// <param name="stopping">See <see cref="Stopping"/>.</param>
     public ClusterCalls(
         IDiststore store,
+        IMessageBus bus,
         WaitTimes times,
         TimeProvider time,
         ILogger logger,
@@ -38,6 +34,7 @@ internal sealed class ClusterCalls
     )
     {
         Store = store;
+        Bus = bus;
         Times = times;
         Time = time;
         Logger = logger;
@@ -48,7 +45,7 @@ internal sealed class ClusterCalls
 
     public IDiststore Store { get; }
 
-    public IMessageBus Bus => (IMessageBus)Store;
+    public IMessageBus Bus { get; }
 
     public WaitTimes Times { get; }
 

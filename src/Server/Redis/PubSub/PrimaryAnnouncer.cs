@@ -10,6 +10,7 @@ namespace Diststore.Server.Redis.PubSub;
 /// </summary>
 internal sealed partial class PrimaryAnnouncer(
     ClusterCalls cluster,
+    IRedisLocator? locator,
     MessageRouter messages,
     Func<IEnumerable<ClientGroup>> groups,
     Action onPrimaryLost
@@ -27,7 +28,7 @@ internal sealed partial class PrimaryAnnouncer(
     public void StartOnce(Uri? ownAddress)
     {
         OwnAddress = ownAddress;
-        if (cluster.Store is IRedisLocator && !Interlocked.Exchange(ref _isWatching, value: true))
+        if (locator is not null && !Interlocked.Exchange(ref _isWatching, value: true))
         {
             RedisLocations first = Locate();
             bool isLost = cluster.HasLostPrimary;
@@ -38,10 +39,7 @@ internal sealed partial class PrimaryAnnouncer(
     /// <summary>
     /// Returns the known Redis addresses. A gateway knows none, because its clients may not reach the nodes.
     /// </summary>
-    public RedisLocations Locate() =>
-        cluster.Store is IRedisLocator node
-            ? node.Locate()
-            : new RedisLocations(HasView: true, Primary: null, Others: []);
+    public RedisLocations Locate() => locator?.Locate() ?? new RedisLocations(HasView: true, Primary: null, Others: []);
 
     /// <summary>Returns the address of another node; null if it is a loopback address for remote clients.</summary>
     public Uri? AddressOf(string? url)

@@ -5,6 +5,7 @@ using System.Security.Cryptography;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
@@ -26,17 +27,14 @@ internal sealed class RedisServices
     private readonly CancellationTokenSource _closing = new();
     private long _lastSessionId; // interlocked
 
-    /// <param name="store">The node or the gateway. It must also be an <see cref="IMessageBus"/>.</param>
-    /// <param name="times">The times for which commands wait.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="random">
-    /// The random number generator. Must be thread-safe if sessions run on several threads.
-    /// </param>
-    /// <param name="logger">The log.</param>
-    /// <param name="maxValueBytes">The maximum length of a value.</param>
-    /// <param name="stopping">Cancelled when the host stops.</param>
+    /// <summary>
+    /// Creates the services. A gateway has no <paramref name="locator"/>. <paramref name="random"/> must be thread-safe
+    /// if sessions run on several threads. <paramref name="stopping"/> is cancelled when the host stops.
+    /// </summary>
     public RedisServices(
         IDiststore store,
+        IMessageBus bus,
+        IRedisLocator? locator,
         WaitTimes times,
         TimeProvider time,
         Random random,
@@ -45,7 +43,7 @@ internal sealed class RedisServices
         CancellationToken stopping = default
     )
     {
-        Cluster = new ClusterCalls(store, times, time, logger, _closing.Token);
+        Cluster = new ClusterCalls(store, bus, times, time, logger, _closing.Token);
         Writes = new WriteSender(Cluster, random, maxValueBytes);
         Queries = new QuerySender(Cluster, maxValueBytes);
         Pops = new PopAcknowledger(Cluster, Writes, processId: RandomIds.Create(random), stopping);
@@ -53,7 +51,7 @@ internal sealed class RedisServices
         MessageRouter = new MessageRouter(Cluster, Pushes, random);
         SubscriberCounts = new ConcurrencyLimiter(limit: 1, maxWaiting: int.MaxValue, times.MaxWait, time);
         Tracker = new KeyTracker(Cluster, Pushes, MessageRouter, Waiters);
-        Announcer = new PrimaryAnnouncer(Cluster, MessageRouter, ConnectedGroups, OnPrimaryLost);
+        Announcer = new PrimaryAnnouncer(Cluster, locator, MessageRouter, ConnectedGroups, OnPrimaryLost);
         Counters = new RedisCounters(time);
         Random = random;
         MaxValueBytes = maxValueBytes;
@@ -96,7 +94,7 @@ internal sealed class RedisServices
     public ConfigurationCopy Configuration { get; init; } = new(requiresTokens: false);
 
     /// <summary>False if the elements of blocking pops never return, as in Redis.</summary>
-    public bool RequeuesPops { get; init; } = true;
+    public required bool RequeuesPops { get; init; }
 
     /// <summary>Limits the flushes in progress to the number of databases. A further flush is refused.</summary>
     public SemaphoreSlim FlushSlots { get; } = new(Databases.Count);

@@ -53,7 +53,8 @@ public sealed class ConfigurationCopy(bool requiresTokens)
         }
     }
 
-    internal TokenAuthenticator Tokens { get; } = new(requiresTokens);
+    /// <summary>Checks the access tokens of <see cref="Current"/>.</summary>
+    public TokenAuthenticator Tokens { get; } = new(requiresTokens);
 
     /// <summary>Uses a configuration from now on, if it is newer. Returns <see cref="Refusal"/>.</summary>
     public string? Adopt(ClusterConfiguration configuration)

@@ -7,6 +7,11 @@ namespace Diststore.Server.Settings.Sections;
 /// <summary>The section <c>Http</c>.</summary>
 public sealed record HttpOptions
 {
+    /// <summary>Allows any host in <see cref="AllowedHosts"/>.</summary>
+    public const string AnyHost = "*";
+
+    private const int MaxHosts = 64;
+
     /// <summary>The port of the HTTP API without TLS.</summary>
     /// <value>a port</value>
     [Range(0, IPEndPoint.MaxPort)]
@@ -23,4 +28,26 @@ public sealed record HttpOptions
     /// <value>hosts without a port, separated by commas, or * for any</value>
     /// <default>on loopback: localhost and Node:Name; else any</default>
     public CommaList? AllowedHosts { get; set; }
+
+    /// <summary>Accepts up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
+    internal static bool AreValidHosts(string text)
+    {
+        string[] parts = text.Split(',', StringSplitOptions.TrimEntries);
+        if (parts is [AnyHost])
+        {
+            return true;
+        }
+
+        return parts.Length <= MaxHosts && parts.All(IsHost);
+    }
+
+    private static bool IsHost(string host)
+    {
+        bool isAddress = IPAddress.TryParse(host.Trim('[', ']'), out _);
+        bool isName = host.Length > 0 && host.All(IsHostNameCharacter);
+        return isAddress || isName;
+    }
+
+    private static bool IsHostNameCharacter(char character) =>
+        char.IsAsciiLetterOrDigit(character) || character is '.' or '-' or '_';
 }

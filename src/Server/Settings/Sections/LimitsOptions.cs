@@ -30,6 +30,6 @@ public sealed record LimitsOptions
     /// <summary>
     /// Concurrent watchers of changes, at most half of Limits:MaxConnections. Above it, new ones get 503.
     /// </summary>
-    [Range(1, ServerOptions.MaxWatchersUpperBound)]
+    [Range(1, 100_000)]
     public int MaxWatchers { get; set; } = 1000;
 }

@@ -67,7 +67,7 @@ public sealed class WatchersTests
             Changes = 60;
         var time = new TestTime { HasSystemTimers = true };
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxClientMemory = 10 << 20,
+            static options => options.Limits.MaxClientMemory = new(10 << 20),
             time
         );
         byte[] value = new byte[1 << 20];

@@ -20,11 +20,7 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options =>
-        {
-            options.MaxNodeListings = 2;
-            options.NodeListingRetryTime = TimeSpan.FromSeconds(30);
-        });
+        _server = await TestServer.StartAsync(http: new() { MaxNodeListings = 2, NodeListingRetryTime = TimeSpan.FromSeconds(30) });
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 

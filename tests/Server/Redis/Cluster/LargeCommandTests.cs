@@ -473,7 +473,7 @@ public sealed class LargeCommandTests
         int maxValueBytes = 4 * MiB
     ) =>
         RedisTestServer.StartAsync(
-            options => options.MaxValueBytes = maxValueBytes,
+            options => options.Limits.MaxValueBytes = new(maxValueBytes),
             settings: usual =>
                 usual with
                 {

@@ -324,7 +324,7 @@ public sealed class MessageTests
     public async Task At_the_limit_of_connections_a_subscriber_stays()
     {
         await using RedisTestServer server = await RedisTestServer.StartAsync(static options =>
-            options.MaxConnections = 2
+            options.Limits.MaxConnections = 2
         );
         using Wire subscriber = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
