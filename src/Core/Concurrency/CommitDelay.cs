@@ -10,7 +10,7 @@ namespace Diststore.Core.Concurrency;
 /// the batch took. It delays only while that is nearly always so. So writes that arrive at random are not delayed. A
 /// lone writer is not either, because its own write ends the delay.
 /// </remarks>
-internal sealed class CommitDelay(TimeProvider time)
+public sealed class CommitDelay(TimeProvider time)
 {
     /// <summary>The longest delay, however slow a batch was.</summary>
     public static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(5);

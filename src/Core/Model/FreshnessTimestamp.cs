@@ -5,7 +5,7 @@ namespace Diststore.Core.Model;
 /// monotonic clock, <see cref="Always"/>, or <see cref="Never"/> (the default). Clocks of different processes are never
 /// compared. Instead, the age in a response is subtracted from the time at which the request was sent.
 /// </summary>
-internal readonly record struct FreshnessTimestamp
+public readonly record struct FreshnessTimestamp
 {
     // The largest age that can be subtracted, in timestamp units. With half of long.MaxValue, neither the resulting
     // timestamp nor its age overflows.
@@ -34,8 +34,10 @@ internal readonly record struct FreshnessTimestamp
     /// <summary>The data is current at all times, because only this process can change it.</summary>
     public static FreshnessTimestamp Always => new(Kind.Always);
 
+    /// <summary>Returns the timestamp of data that is current at this moment.</summary>
     public static FreshnessTimestamp Now(TimeProvider time) => new(Kind.Moment, time.GetTimestamp());
 
+    /// <summary>Returns the fresher of two timestamps.</summary>
     public static FreshnessTimestamp Later(FreshnessTimestamp one, FreshnessTimestamp other) =>
         other.IsLaterThan(one) ? other : one;
 

@@ -8,10 +8,10 @@ namespace Diststore.Server.Access;
 /// Logs refused requests and administrative requests. If <paramref name="includesWrites"/> is true, also logs each
 /// written key. A line has the name of an access token's owner, but never the token itself or a stored value.
 /// </summary>
-internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
+public sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The logger category of all audit lines.</summary>
-    public const string Category = "Diststore.Audit";
+    internal const string Category = "Diststore.Audit";
 
     /// <summary>The text that a line shows if the request has no access token, no route or no key.</summary>
     public const string None = "-";
@@ -21,6 +21,7 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     private readonly ILogger _logger = loggers.CreateLogger(Category);
     private readonly LogThrottle _refusalLines = new(time, RefusalPeriod);
 
+    /// <summary>The setting <c>Security:AuditWrites</c>.</summary>
     public bool IncludesWrites => includesWrites;
 
     /// <summary>Percent-encodes a key for the audit log. Slashes stay as they are.</summary>

@@ -10,15 +10,16 @@ namespace Diststore.Server.Connections;
 /// burst of connections would take all file descriptors for a moment, and the store could not open a file. Thread-safe.
 /// </summary>
 [SuppressMessage("Reliability", "CA1001", Justification = "A semaphore without a wait handle needs no disposal.")]
-internal sealed class AcceptLimit(SocketTransportFactory sockets) : IConnectionListenerFactory
+public sealed class AcceptLimit(SocketTransportFactory sockets) : IConnectionListenerFactory
 {
-    public const int MaxUncounted = 32;
+    internal const int MaxUncounted = 32;
 
     private readonly SemaphoreSlim _uncounted = new(MaxUncounted);
 
+    /// <inheritdoc/>
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
         new PacedListenerFactory(sockets, _uncounted.WaitAsync).BindAsync(endpoint, cancellationToken);
 
     /// <summary>Must be called once for each accepted connection.</summary>
-    public void OnCounted() => _uncounted.Release();
+    internal void OnCounted() => _uncounted.Release();
 }

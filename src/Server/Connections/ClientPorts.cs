@@ -9,7 +9,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Diststore.Server.Connections;
 
 /// <summary>The limits that the ports for HTTP and for Redis share.</summary>
-internal static class ClientPorts
+public static class ClientPorts
 {
     /// <summary>Kestrel's buffer for a response that the client has not read, in bytes.</summary>
     public const int ResponseBufferBytes = 64 * 1024;
@@ -17,10 +17,10 @@ internal static class ClientPorts
     /// <summary>
     /// The bytes that Kestrel receives before a parser has looked at them. No budget counts them, so they must be few.
     /// </summary>
-    public const int ReadAheadBytes = 8 * 1024;
+    internal const int ReadAheadBytes = 8 * 1024;
 
     /// <summary>The TLS handshakes per second and processor core, at all ports together.</summary>
-    public const int HandshakesPerCore = 200;
+    internal const int HandshakesPerCore = 200;
 
     /// <summary>
     /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the statistics, and runs the

@@ -11,7 +11,7 @@ namespace Diststore.Server.Connections;
 /// Queues the work of client connections, for HTTP and for Redis, and runs that work on a few workers of the thread
 /// pool. Otherwise messages between nodes would wait in the pool's queue behind thousands of requests. Thread-safe.
 /// </summary>
-internal sealed class ClientScheduler : IThreadPoolWorkItem
+public sealed class ClientScheduler : IThreadPoolWorkItem
 {
     // After this many work items, a worker gives its thread back and queues itself in the thread pool again. So a
     // worker keeps its thread for only some hundred microseconds.
@@ -30,7 +30,7 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
     private int _workers; // running or in the pool's queue; interlocked
 
     /// <summary>Creates a scheduler. By default it leaves one processor to other work.</summary>
-    public ClientScheduler(int? maxWorkers = null)
+    internal ClientScheduler(int? maxWorkers = null)
     {
         _maxWorkers = maxWorkers ?? Math.Max(1, Environment.ProcessorCount - 1);
         _runOrEnqueue = new SchedulerAwaitable(RunOrEnqueue);
@@ -38,7 +38,7 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
     }
 
     /// <summary>Serves a connection whose work runs on this scheduler. Counts the bytes that it sends.</summary>
-    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
+    internal async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
         IDuplexPipe transport = connection.Transport;
         TrackedConnection? tracked = connection.Features.Get<TrackedConnection>();
@@ -68,7 +68,7 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
     /// Queues a work item. If the queues of this scheduler and of the thread pool are both empty, and the limit of
     /// workers allows, the item runs on the calling thread instead. That is faster than waking another thread.
     /// </summary>
-    public void RunOrEnqueue(Action work)
+    internal void RunOrEnqueue(Action work)
     {
         if (_work.IsEmpty && ThreadPool.PendingWorkItemCount == 0 && TryReserveWorker())
         {
@@ -258,8 +258,9 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
     }
 
     /// <summary>An awaitable that continues on the scheduler.</summary>
-    internal sealed class SchedulerAwaitable(Action<Action> add) : ICriticalNotifyCompletion
+    public sealed class SchedulerAwaitable(Action<Action> add) : ICriticalNotifyCompletion
     {
+#pragma warning disable CS1591 // Only the compiler calls these members.
         public bool IsCompleted => false;
 
         public SchedulerAwaitable GetAwaiter() => this;
@@ -270,5 +271,6 @@ internal sealed class ClientScheduler : IThreadPoolWorkItem
 
         [SuppressMessage("Performance", "CA1822", Justification = "an awaiter's shape")]
         public void GetResult() { }
+#pragma warning restore CS1591
     }
 }

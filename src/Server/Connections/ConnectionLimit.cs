@@ -12,7 +12,7 @@ namespace Diststore.Server.Connections;
 /// none is idle, it replaces the one whose client has stalled longest (see <see cref="ClientAccount"/>), or else is
 /// closed. Subscribers are never idle, so they may take only half of the connections. Thread-safe.
 /// </summary>
-internal sealed partial class ConnectionLimit(
+public sealed partial class ConnectionLimit(
     int maxConnections,
     MemoryBudget budget,
     TimeProvider time,
@@ -24,13 +24,13 @@ internal sealed partial class ConnectionLimit(
     /// The time that clients get to read their last responses when the host stops. The host's timeout for the shutdown
     /// is longer, because the node also needs time to hand over its role.
     /// </summary>
-    public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
+    internal static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// The number of new connections that may exceed <c>Limits:MaxConnections</c>. Otherwise idle connections could
     /// keep every further client from showing its access token.
     /// </summary>
-    public const int SpareConnections = 32;
+    internal const int SpareConnections = 32;
 
     private const int MinNewBytes = 2 * 1024 * 1024; // with less, a few ordinary clients would evict each other
     private const string EvictionReason = "it has sent no accepted request, and other new connections need room";
@@ -60,6 +60,7 @@ internal sealed partial class ConnectionLimit(
     /// </summary>
     public int MaxSubscribers { get; } = Math.Max(1, maxConnections / 2);
 
+    /// <summary>The number of new and established connections.</summary>
     public int Count
     {
         get
@@ -71,7 +72,7 @@ internal sealed partial class ConnectionLimit(
         }
     }
 
-    public TrackedConnection[] OpenConnections
+    internal TrackedConnection[] OpenConnections
     {
         get
         {
@@ -83,7 +84,7 @@ internal sealed partial class ConnectionLimit(
     }
 
     /// <summary>Closes all connections after <see cref="StopTimeout"/>. Called once when the host stops.</summary>
-    public void OnStopping() =>
+    internal void OnStopping() =>
         _stopTimer = time.CreateTimer(
             static limit => ((ConnectionLimit)limit!).AbortAll(),
             this,
@@ -127,7 +128,7 @@ internal sealed partial class ConnectionLimit(
     /// Serves a new connection. If the limit is reached and no connection can be replaced, sends the bytes of
     /// <paramref name="refusal"/>, if any, and closes the new connection.
     /// </summary>
-    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
+    internal async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
     {
         var account = new ClientAccount(budget, reason => Disconnect(connection, reason));
         if (TryAdd(connection, account) is not { } tracked)
@@ -185,7 +186,7 @@ internal sealed partial class ConnectionLimit(
     /// Runs an action behind the disconnects that are queued. If accepts did not wait for them, evicted connections
     /// would pile up, each with its memory and its file descriptor.
     /// </summary>
-    public void AfterDisconnects(Action action) => _disconnects.RunOrEnqueue(action);
+    internal void AfterDisconnects(Action action) => _disconnects.RunOrEnqueue(action);
 
     private async Task RefuseAsync(ConnectionContext connection, byte[]? refusal)
     {

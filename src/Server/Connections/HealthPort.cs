@@ -11,13 +11,13 @@ namespace Diststore.Server.Connections;
 /// Gives the connections of <c>Http:HealthPort</c> their own limits and worker. At the ports for clients, a health
 /// check waits behind a crowd of them, and a proxy would then cut all clients of a healthy process. Thread-safe.
 /// </summary>
-internal sealed class HealthPort(AcceptLimit accepts, TimeProvider time)
+public sealed class HealthPort(AcceptLimit accepts, TimeProvider time)
 {
     /// <summary>The maximum number of connections. Beyond it, <see cref="NewConnections"/> evicts one.</summary>
-    public const int MaxConnections = 32;
+    internal const int MaxConnections = 32;
 
     /// <summary>The maximum age of a connection. With a higher one, an unfinished request could delay a stop.</summary>
-    public static readonly TimeSpan Lifetime = ConnectionLimit.StopTimeout;
+    internal static readonly TimeSpan Lifetime = ConnectionLimit.StopTimeout;
 
     private const int MaxBytes = 1024 * 1024;
 

@@ -9,13 +9,13 @@ namespace Diststore.Server.Connections;
 /// Computes the request statistics of this process. Each connection counts its own requests without a lock, and these
 /// counts are collected once a second. Latencies and hot keys come from a sample of the requests. Thread-safe.
 /// </summary>
-internal sealed class RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time)
+public sealed class RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time)
     : IRequestStats
 {
     /// <summary>
     /// The number of keys that are tracked. Beyond this number, the key with the fewest requests is dropped.
     /// </summary>
-    public const int MaxKeys = 1024;
+    internal const int MaxKeys = 1024;
 
     // The keys of one write that count as hot keys. The scripts of BullMQ name up to 14.
     private const int MaxKeysOfWrite = 16;
@@ -48,7 +48,7 @@ internal sealed class RequestStats(ConnectionLimit connections, ServerOptions op
     public Func<CommandStats>? ReadCommandStats { get; set; }
 
     /// <summary>Serves a connection, and collects its counts when it ends.</summary>
-    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
+    internal async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
         ConnectionStats stats = connection.Features.GetRequiredFeature<TrackedConnection>().Stats;
         try

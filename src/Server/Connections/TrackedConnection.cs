@@ -4,20 +4,26 @@ using Microsoft.AspNetCore.Connections;
 namespace Diststore.Server.Connections;
 
 /// <summary>The state of one open connection, stored in its features. Thread-safe.</summary>
-internal sealed class TrackedConnection(
-    ConnectionContext connection,
-    ClientAccount account,
-    NewConnection asNew,
-    TimeProvider time
-)
+public sealed class TrackedConnection
 {
     private const int Closed = int.MinValue;
 
+    private readonly TimeProvider _time;
     private int _runningRequests; // their number; negative once it was set to Closed; interlocked
-    private long _lastEndedAt = time.GetTimestamp();
+    private long _lastEndedAt;
 
-    public ConnectionContext Connection => connection;
+    internal TrackedConnection(ConnectionContext connection, ClientAccount account, NewConnection asNew, TimeProvider time)
+    {
+        Connection = connection;
+        Account = account;
+        AsNew = asNew;
+        _time = time;
+        _lastEndedAt = time.GetTimestamp();
+    }
 
+    internal ConnectionContext Connection { get; }
+
+    /// <summary>The counters that <see cref="RequestStats"/> collects.</summary>
     public ConnectionStats Stats { get; } = new();
 
     /// <summary>
@@ -26,31 +32,35 @@ internal sealed class TrackedConnection(
     public long LastEndedAt => Volatile.Read(ref _lastEndedAt);
 
     /// <summary>The memory and the transfers of the connection.</summary>
-    public ClientAccount Account => account;
+    public ClientAccount Account { get; }
 
     /// <summary>
     /// The timestamp at which the connection became idle; null if it is busy. A connection with running requests counts
     /// as idle too if its client has stalled.
     /// </summary>
-    public long? IdleSince => HasRequest ? account.StalledSince : LastEndedAt;
+    internal long? IdleSince => HasRequest ? Account.StalledSince : LastEndedAt;
 
     /// <summary>Counts the connection's memory until it is established.</summary>
-    public NewConnection AsNew => asNew;
+    internal NewConnection AsNew { get; }
 
     /// <summary>True after the first accepted request. Set by <see cref="ConnectionLimit"/>.</summary>
-    public bool IsEstablished { get; set; }
+    internal bool IsEstablished { get; set; }
 
     /// <summary>Sorts the connections that may be replaced, lowest first; null if this one must stay open.</summary>
-    public (bool HasRequest, long Since)? ClosingOrder => IdleSince is { } since ? (HasRequest, since) : null;
+    internal (bool HasRequest, long Since)? ClosingOrder => IdleSince is { } since ? (HasRequest, since) : null;
 
     private bool HasRequest => Volatile.Read(ref _runningRequests) != 0;
+
+    /// <summary>Counts the bytes of an unfinished request, if the connection is still new.</summary>
+    public void ChargeIfNew(long bytes) => AsNew.Charge(bytes);
 
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
     public bool TryBeginRequest() => Interlocked.Increment(ref _runningRequests) > 0;
 
+    /// <summary>Ends a request that <see cref="TryBeginRequest"/> has begun.</summary>
     public void EndRequest()
     {
-        Volatile.Write(ref _lastEndedAt, time.GetTimestamp());
+        Volatile.Write(ref _lastEndedAt, _time.GetTimestamp());
         Interlocked.Decrement(ref _runningRequests);
     }
 
@@ -58,26 +68,26 @@ internal sealed class TrackedConnection(
     /// Returns true if the caller may abort the connection, because the connection has no request or a stalled client.
     /// A connection without a request refuses all requests from now on. This method does not close the socket.
     /// </summary>
-    public bool TryClaimForClosing()
+    internal bool TryClaimForClosing()
     {
         bool hadNoRequest = Interlocked.CompareExchange(ref _runningRequests, Closed, 0) == 0;
-        return hadNoRequest || account.StalledSince is not null;
+        return hadNoRequest || Account.StalledSince is not null;
     }
 
     /// <summary>
     /// Closes the connection when the client has read the last response, or after a timeout. Kestrel has no such
     /// timeout, and would wait forever.
     /// </summary>
-    public async Task CloseAsync()
+    internal async Task CloseAsync()
     {
         var closed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using CancellationTokenRegistration onClosed = connection.ConnectionClosed.UnsafeRegister(
+        await using CancellationTokenRegistration onClosed = Connection.ConnectionClosed.UnsafeRegister(
             static state => ((TaskCompletionSource)state!).SetResult(),
             closed
         );
-        account.Sending.BeginWait();
-        await connection.Transport.Input.CompleteAsync();
-        await connection.Transport.Output.CompleteAsync();
+        Account.Sending.BeginWait();
+        await Connection.Transport.Input.CompleteAsync();
+        await Connection.Transport.Output.CompleteAsync();
         await closed.Task;
     }
 }

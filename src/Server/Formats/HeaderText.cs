@@ -3,7 +3,7 @@ using System.Text;
 namespace Diststore.Server.Formats;
 
 /// <summary>Checks texts that become values of HTTP headers.</summary>
-internal static class HeaderText
+public static class HeaderText
 {
     /// <summary>
     /// Returns whether a text has only visible ASCII characters and spaces. Kestrel accepts such a text as a header

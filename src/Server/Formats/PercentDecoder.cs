@@ -9,7 +9,7 @@ namespace Diststore.Server.Formats;
 /// Decodes percent-encoded text (RFC 3986, section 2.1). Removes only one level of encoding, so <c>%252F</c> becomes
 /// <c>%2F</c>. Malformed text is an error.
 /// </summary>
-internal static class PercentDecoder
+public static class PercentDecoder
 {
     // A byte takes at most three characters, as in %2F.
     private const int MaxEncodedLength = 3 * KeyRules.MaxBytes;

@@ -4,7 +4,7 @@ namespace Diststore.Server.Limits;
 /// Counts the memory that this process holds for one connection, and the time for which it waits for the client. Bytes
 /// beyond <see cref="FreeBytes"/> come from the <see cref="MemoryBudget"/>. Thread-safe.
 /// </summary>
-internal sealed class ClientAccount
+public sealed class ClientAccount
 {
     /// <summary>
     /// The bytes that a connection can hold outside the budget. They need no lock that connections share.
@@ -18,7 +18,7 @@ internal sealed class ClientAccount
     /// A client is <i>stalled</i> if the waits of one transfer add up to this time. At the limit of memory or
     /// connections, it can then be disconnected.
     /// </summary>
-    public static readonly TimeSpan StallThreshold = TimeSpan.FromSeconds(2);
+    internal static readonly TimeSpan StallThreshold = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new(); // taken before the lock of the budget
     private readonly MemoryBudget _budget;
@@ -26,7 +26,7 @@ internal sealed class ClientAccount
     private long _heldBytes; // written under _lock
 
     /// <summary>Creates an account. <paramref name="close"/> gets a reason, and closes the connection.</summary>
-    public ClientAccount(MemoryBudget budget, Action<string> close)
+    internal ClientAccount(MemoryBudget budget, Action<string> close)
     {
         _budget = budget;
         _close = close;
@@ -44,15 +44,15 @@ internal sealed class ClientAccount
     public long HeldBytes => Volatile.Read(ref _heldBytes);
 
     /// <summary>True if the budget no longer counts this account. Written under the lock of the budget.</summary>
-    public bool HasEnded { get; set; }
+    internal bool HasEnded { get; set; }
 
     /// <summary>The earlier <see cref="Transfer.BeganAt"/> of the two transfers.</summary>
-    public long TransferBeganAt => Math.Min(Receiving.BeganAt, Sending.BeganAt);
+    internal long TransferBeganAt => Math.Min(Receiving.BeganAt, Sending.BeganAt);
 
     /// <summary>
     /// The current timestamp minus the total wait time of the slower transfer; null unless the client is stalled.
     /// </summary>
-    public long? StalledSince
+    internal long? StalledSince
     {
         get
         {

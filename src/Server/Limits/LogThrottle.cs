@@ -6,13 +6,13 @@ namespace Diststore.Server.Limits;
 /// Limits how often a caller logs refused requests or connections: once per period for each client address. Counts the
 /// refusals that are not logged, which are called <i>suppressed</i>. Thread-safe.
 /// </summary>
-internal sealed class LogThrottle(TimeProvider time, TimeSpan period)
+public sealed class LogThrottle(TimeProvider time, TimeSpan period)
 {
     /// <summary>
     /// The maximum number of addresses in a period. All further addresses are counted together, as if they were one
     /// address.
     /// </summary>
-    public const int MaxAddresses = 1024;
+    internal const int MaxAddresses = 1024;
 
     // Stands for all addresses beyond the maximum.
     private static readonly IPAddress OverflowAddress = IPAddress.None;
@@ -51,7 +51,7 @@ internal sealed class LogThrottle(TimeProvider time, TimeSpan period)
     }
 
     /// <summary>Returns the number of suppressed refusals of an address, and resets that number to zero.</summary>
-    public int TakeSuppressed(IPAddress address)
+    internal int TakeSuppressed(IPAddress address)
     {
         lock (_lock)
         {

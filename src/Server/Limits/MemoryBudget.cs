@@ -1,7 +1,7 @@
 namespace Diststore.Server.Limits;
 
 /// <summary>The behaviour of a reservation at the limit.</summary>
-internal enum ReservationMode
+public enum ReservationMode
 {
     /// <summary>
     /// For a caller that can pause its transfer and try again. The limit is three quarters of the budget. Otherwise
@@ -20,21 +20,21 @@ internal enum ReservationMode
 /// Limits the memory that all <see cref="ClientAccount"/>s hold together (<c>Limits:MaxClientMemory</c>), like
 /// <c>maxmemory-clients</c> of Redis. No caller waits for memory, so there is no deadlock. Thread-safe.
 /// </summary>
-internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
+public sealed class MemoryBudget(long maxBytes, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<ClientAccount, long> _reservations = []; // bytes, above zero; guarded by _lock
     private long _reservedBytes; // their sum; written under _lock
 
-    public long MaxBytes => maxBytes;
+    internal long MaxBytes => maxBytes;
 
-    public TimeProvider Time => time;
+    internal TimeProvider Time => time;
 
     /// <summary>The bytes of all accounts, beyond the <see cref="ClientAccount.FreeBytes"/> of each.</summary>
-    public long ReservedBytes => Volatile.Read(ref _reservedBytes);
+    internal long ReservedBytes => Volatile.Read(ref _reservedBytes);
 
     /// <summary>Sets the reservation of an account. Returns false if it is refused, or the account has ended.</summary>
-    public bool TryResize(ClientAccount account, long bytes, ReservationMode mode)
+    internal bool TryResize(ClientAccount account, long bytes, ReservationMode mode)
     {
         lock (_lock)
         {
@@ -73,7 +73,7 @@ internal sealed class MemoryBudget(long maxBytes, TimeProvider time)
     }
 
     /// <summary>Ends an account and releases its reservation. Returns false if it has ended before.</summary>
-    public bool Remove(ClientAccount account)
+    internal bool Remove(ClientAccount account)
     {
         lock (_lock)
         {

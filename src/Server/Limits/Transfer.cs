@@ -3,7 +3,7 @@ namespace Diststore.Server.Limits;
 /// <summary>
 /// Measures how long the current request or reply of a connection has waited for the client. Thread-safe.
 /// </summary>
-internal sealed class Transfer(ClientAccount account, TimeProvider time)
+public sealed class Transfer(ClientAccount account, TimeProvider time)
 {
     private const long Never = long.MaxValue;
 
@@ -14,7 +14,7 @@ internal sealed class Transfer(ClientAccount account, TimeProvider time)
     private ITimer? _deadline;
 
     /// <summary>The timestamp of the first wait; <see cref="long.MaxValue"/> if the transfer has not waited.</summary>
-    public long BeganAt => Volatile.Read(ref _beganAt);
+    internal long BeganAt => Volatile.Read(ref _beganAt);
 
     /// <summary>
     /// Begins to wait for the client, or continues the current wait. With <paramref name="hasDeadline"/>, the
@@ -67,7 +67,7 @@ internal sealed class Transfer(ClientAccount account, TimeProvider time)
     }
 
     /// <summary>Returns the sum of all waits since <see cref="End"/>, in the unit of timestamps.</summary>
-    public long SumWaits(long now)
+    internal long SumWaits(long now)
     {
         lock (_lock)
         {

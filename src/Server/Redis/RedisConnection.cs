@@ -216,7 +216,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         int furtherBytes = totalBytes - _reader.HeldBytes;
-        _tracked.AsNew.Charge(furtherBytes);
+        _tracked.ChargeIfNew(furtherBytes);
         return TryHold(furtherBytes);
     }
 

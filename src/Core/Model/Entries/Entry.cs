@@ -32,7 +32,7 @@ public sealed record Entry(
     public int SizeBytes => SizeOfKey(Key) + (Value?.Length ?? 0);
 
     /// <summary>Returns the approximate memory of an entry without its value, in bytes.</summary>
-    internal static int SizeOfKey(string key) => OverheadBytes + (sizeof(char) * key.Length);
+    public static int SizeOfKey(string key) => OverheadBytes + (sizeof(char) * key.Length);
 
     /// <summary>The version as an entity tag (RFC 9110, section 8.8.3), with quotes.</summary>
     public string ETag => _etag ??= $"\"{Version}\"";

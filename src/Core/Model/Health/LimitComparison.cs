@@ -1,7 +1,7 @@
 namespace Diststore.Core.Model.Health;
 
 /// <summary>Compares the limits that each process takes from its own settings, but that must be equal.</summary>
-internal static class LimitComparison
+public static class LimitComparison
 {
     // These limits keep a warning short.
     private const int MaxValues = 3;

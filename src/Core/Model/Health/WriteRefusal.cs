@@ -65,8 +65,9 @@ public enum WriteRefusal
 }
 
 /// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
-internal static class RefusalText
+public static class RefusalText
 {
+#pragma warning disable CS1591 // Each text describes itself.
     public const string SplitBrain =
         "a master of another timeline has been found; an operator has to force an election";
     public const string DiskFailed =
@@ -95,7 +96,9 @@ internal static class RefusalText
         "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; "
         + "if the requests have no Idempotency-Lifetime of up to 30 s, add one, "
         + "or lower Masters:IdempotencyRetention with 'diststore config set'";
+#pragma warning restore CS1591
 
+    /// <summary>Explains a refusal with the names of the nodes that cause it.</summary>
     public static string Of(WriteRefusal refusal, ClusterObservation observation)
     {
         string primary = observation.View is { } view ? $"the primary {view.Primary.Name}" : "the primary";
@@ -151,6 +154,7 @@ internal static class RefusalText
             + "start the nodes that are off, restore a backup, or force an election to go on without that";
     }
 
+    /// <summary>Says that these voters do not answer.</summary>
     public static string OfSilent(string[] voters) =>
         voters.Length == 1
             ? $"the voter {voters[0]} does not answer"

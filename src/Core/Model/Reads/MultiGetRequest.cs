@@ -116,7 +116,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     }
 
     /// <summary>Returns whether a read has a definite answer: the key was found, or it does not exist.</summary>
-    internal static bool IsKnown(in ReadResult result) => result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound;
+    public static bool IsKnown(in ReadResult result) => result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound;
 
     // Returns the common outcome of successful reads. If any read called another node, the outcome names that node.
     private static ReadResult Combine(ReadResult[] results, string name)

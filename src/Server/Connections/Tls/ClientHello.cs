@@ -8,13 +8,13 @@ namespace Diststore.Server.Connections.Tls;
 /// exchange, and a finite-field group costs OpenSSL up to 250 times as much as an elliptic curve (CVE-2002-20001). .NET
 /// has no option that turns those groups off.
 /// </summary>
-internal static class ClientHello
+public static class ClientHello
 {
     /// <summary>The first byte of a TLS connection (RFC 8446, section 5.1).</summary>
     public const byte RecordType = 0x16;
 
     /// <summary>The maximum size of a record with its header, in bytes.</summary>
-    public const int MaxBytes = HeaderBytes + (16 * 1024);
+    internal const int MaxBytes = HeaderBytes + (16 * 1024);
 
     private const int HeaderBytes = 5; // of a record
     private const int VersionAndRandomBytes = 34;
@@ -25,7 +25,7 @@ internal static class ClientHello
     /// Returns the length of the first record in bytes, or that of its header if the header is incomplete. Returns
     /// <see cref="int.MaxValue"/> for another protocol.
     /// </summary>
-    public static int LengthOf(in ReadOnlySequence<byte> input) =>
+    internal static int LengthOf(in ReadOnlySequence<byte> input) =>
         input.Slice(0, Math.Min(input.Length, HeaderBytes)).ToArray() switch
         {
             [not RecordType, ..] => int.MaxValue,
@@ -37,7 +37,7 @@ internal static class ClientHello
     /// Returns true if a record has a whole hello that cannot lead to a finite-field group. Never throws. TLS itself
     /// refuses a hello that is malformed in another way.
     /// </summary>
-    public static bool IsCheap(ReadOnlySpan<byte> record)
+    internal static bool IsCheap(ReadOnlySpan<byte> record)
     {
         // The message has its type 1, and a length of three bytes, of which the first is zero.
         if (record is not [RecordType, _, _, _, _, 1, 0, .. var hello])

@@ -75,7 +75,7 @@ public sealed class ClusterSettings : IClusterSettings
 
     /// <summary>Returns a setting with its name and its value in the form of <see cref="Values"/>.</summary>
     /// <exception cref="ConfigurationException">The setting is not cluster-wide, or its value is invalid.</exception>
-    internal static KeyValuePair<string, string> Normalize(string name, string value)
+    public static KeyValuePair<string, string> Normalize(string name, string value)
     {
         IEnumerable<string> names = Default.Values.Keys;
         if (names.FirstOrDefault(other => other.Equals(name, StringComparison.OrdinalIgnoreCase)) is not { } known)

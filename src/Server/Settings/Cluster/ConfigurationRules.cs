@@ -122,7 +122,8 @@ public static partial class ConfigurationRules
         );
     }
 
-    internal static void Check(AccessToken token)
+    /// <summary>Throws <see cref="ConfigurationException"/> if an access token is invalid.</summary>
+    public static void Check(AccessToken token)
     {
         ConfigurationException.ThrowIf(
             token.Name.Length is 0 or > MaxNameLength || !HeaderText.IsVisibleAscii(token.Name) || token.Name[0] == '#',

@@ -9,7 +9,7 @@ namespace Diststore.Server.Settings.Cluster;
 /// The file of <c>diststore config apply</c>. Its lines are <c>SETTING=VALUE</c>, <c>NAME ROLE SHA256 [PREFIX]</c> for
 /// a token, and <c>revoked ID</c>. Comments begin with #. <c>Security:TokensFile</c> has the same format.
 /// </summary>
-internal static class ConfigurationText
+public static class ConfigurationText
 {
     /// <summary>The maximum length of a file, with its comments.</summary>
     public const int MaxBytes = 200 * 1024;
@@ -74,6 +74,7 @@ internal static class ConfigurationText
         }
     }
 
+    /// <summary>Returns the lines of a file that <see cref="Parse"/> accepts.</summary>
     public static string Format(ClusterConfiguration configuration)
     {
         var text = new StringBuilder();
