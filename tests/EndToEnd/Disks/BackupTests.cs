@@ -95,7 +95,7 @@ public sealed class BackupTests
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
         foreach (int number in Enumerable.Range(0, LargeValues))
         {
-            Answer put = await HttpApi.SteadyAsync(() =>
+            Answer put = await HttpCalls.SteadyAsync(() =>
                 cluster[1]
                     .Http.SendAsync(
                         HttpMethod.Put,
@@ -125,7 +125,7 @@ public sealed class BackupTests
 
     private static async Task<Backup> TakeAsync(
         ProcessCluster cluster,
-        HttpApi gateway,
+        HttpCalls gateway,
         OwnKeysWriter[] writers,
         ChangeFollower follower
     )
@@ -150,7 +150,7 @@ public sealed class BackupTests
             async () =>
             {
                 int before = Acknowledged();
-                Answer taken = await HttpApi.SteadyAsync(() =>
+                Answer taken = await HttpCalls.SteadyAsync(() =>
                     gateway.SendAsync(HttpMethod.Post, "/v1/cluster/backup")
                 );
                 Assert.Equal(200, taken.Status);
@@ -226,7 +226,7 @@ public sealed class BackupTests
         var versions = new HashSet<string?>(backup.Lost.Values, StringComparer.Ordinal);
         for (int number = 0; number < 500; number++)
         {
-            Answer put = await HttpApi.SteadyAsync(() => cluster[2].Http.PutAsync($"after-{number}", "1"));
+            Answer put = await HttpCalls.SteadyAsync(() => cluster[2].Http.PutAsync($"after-{number}", "1"));
             Assert.True(put.Status is 201 or 204 && versions.Add(put.ETag!.Trim('"')), $"{put} {put.ETag}; {at}");
         }
     }

@@ -83,7 +83,7 @@ public sealed class DamageTests
         );
 
         await WaitForFullSyncAsync(cluster, damaged, other, view);
-        Answer backup = await HttpApi.SteadyAsync(() => other.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"));
+        Answer backup = await HttpCalls.SteadyAsync(() => other.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"));
         Assert.True(
             backup.Status == 200 && backup.Body.Length > Damage.LargeKeys.Length * 150_000,
             $"{backup}\n{cluster.Tails()}"

@@ -124,7 +124,7 @@ public sealed class DiskTests
         using var other = new OneSilo();
         await other.FailsWithOneLineAsync([$"--Diststore:Data:Path={silo.Data}"], "in use by another process");
 
-        Assert.Equal("1", (await HttpApi.SteadyAsync(() => silo.Http.GetAsync("a"))).Text);
+        Assert.Equal("1", (await HttpCalls.SteadyAsync(() => silo.Http.GetAsync("a"))).Text);
     }
 
     [Fact, Trait("Category", "long")]
@@ -143,7 +143,7 @@ public sealed class DiskTests
         {
             Assert.Equal(
                 "1",
-                (await HttpApi.UntilKnownAsync(() => silo.Http.GetAsync("b"), () => process.Tail())).Text
+                (await HttpCalls.UntilKnownAsync(() => silo.Http.GetAsync("b"), () => process.Tail())).Text
             );
             await silo.Http.PostUntilDoneAsync("c", "1", () => process.Tail());
             process.Kill();
@@ -287,7 +287,7 @@ public sealed class DiskTests
         public OneSilo(params string[] settings)
         {
             int[] ports = Ports.Free(4, [IPAddress.Loopback]);
-            Http = new HttpApi(IPAddress.Loopback, ports[0]);
+            Http = new HttpCalls(IPAddress.Loopback, ports[0]);
             string[] all =
             [
                 "Node:Name=alone",
@@ -300,7 +300,7 @@ public sealed class DiskTests
             _command = [.. Programs.Silo, .. all.Select(static setting => "--Diststore:" + setting)];
         }
 
-        public HttpApi Http { get; }
+        public HttpCalls Http { get; }
 
         public string Directory => _directory.Path;
 

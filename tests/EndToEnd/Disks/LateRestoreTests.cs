@@ -63,7 +63,7 @@ public sealed class LateRestoreTests
             await RestartTests.HoldsAsync(cluster, node, RestartTests.Keys(Keys));
             Assert.Equal(
                 404,
-                (await HttpApi.UntilKnownAsync(() => node.Http.GetAsync("after the backup"), cluster.Tails)).Status
+                (await HttpCalls.UntilKnownAsync(() => node.Http.GetAsync("after the backup"), cluster.Tails)).Status
             );
         }
     }
@@ -74,7 +74,7 @@ public sealed class LateRestoreTests
         await RestartTests.FillAsync(cluster, Keys);
         using var directory = new TempDirectory();
         string file = Path.Combine(directory.Path, "backup");
-        Answer backup = await HttpApi.SteadyAsync(() =>
+        Answer backup = await HttpCalls.SteadyAsync(() =>
             cluster[1].Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")
         );
         await File.WriteAllBytesAsync(file, backup.Body);

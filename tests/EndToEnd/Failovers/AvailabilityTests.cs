@@ -27,7 +27,7 @@ public sealed class AvailabilityTests : IDisposable
 
         cluster.Voter.Stop();
         await WaitForAllAsync(cluster, gateway, new WriteStatus(null, false, 2));
-        Assert.Equal(200, (await HttpApi.SteadyAsync(() => gateway.Http.PostAsync("goes on", "1"))).Status);
+        Assert.Equal(200, (await HttpCalls.SteadyAsync(() => gateway.Http.PostAsync("goes on", "1"))).Status);
 
         cluster[isPrimary ? view.Primary! : view.Secondary!].Kill();
         await WaitForAllAsync(cluster, gateway, new WriteStatus(refused, false, 1));
@@ -35,7 +35,7 @@ public sealed class AvailabilityTests : IDisposable
 
         await cluster.Voter.RunAsync();
         await WaitForAllAsync(cluster, gateway, new WriteStatus(null, true, 2));
-        Assert.Equal(200, (await HttpApi.SteadyAsync(() => gateway.Http.PostAsync("after", "1"))).Status);
+        Assert.Equal(200, (await HttpCalls.SteadyAsync(() => gateway.Http.PostAsync("after", "1"))).Status);
     }
 
     [Fact, Trait("Category", "long")]
@@ -46,7 +46,7 @@ public sealed class AvailabilityTests : IDisposable
         await node.Http.PutUntilDoneAsync("first", new string('x', 950_000), () => node.Tail);
         await WaitForStatusAsync(node.Http, new WriteStatus(null, true, 1), () => node.Tail);
 
-        Answer large = await HttpApi.SteadyAsync(() => node.Http.PutAsync("large", value));
+        Answer large = await HttpCalls.SteadyAsync(() => node.Http.PutAsync("large", value));
         Assert.True(large.Status is 200 or 201 or 204, $"{large}"); // a repetition replaces the value
         await WaitForStatusAsync(node.Http, new WriteStatus("quota-reached", true, 1), () => node.Tail);
         Assert.Equal(507, (await node.Http.PutAsync("more", "1")).Status);
@@ -87,13 +87,13 @@ public sealed class AvailabilityTests : IDisposable
 
     private async Task WaitForAllAsync(ProcessCluster cluster, GatewayProcess gateway, WriteStatus expected)
     {
-        foreach (HttpApi http in cluster.Running.Select(static node => node.Http).Append(gateway.Http))
+        foreach (HttpCalls http in cluster.Running.Select(static node => node.Http).Append(gateway.Http))
         {
             await WaitForStatusAsync(http, expected, cluster.Tails);
         }
     }
 
-    private Task WaitForStatusAsync(HttpApi http, WriteStatus expected, Func<string> explain) =>
+    private Task WaitForStatusAsync(HttpCalls http, WriteStatus expected, Func<string> explain) =>
         Eventually.TrueAsync(
             async () =>
             {

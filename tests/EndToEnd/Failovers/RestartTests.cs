@@ -95,7 +95,7 @@ public sealed partial class RestartTests
     {
         using var directory = new TempDirectory();
         int port = Ports.Free(4 * nodes, [IPAddress.Loopback])[0]; // each node takes the next port of each kind
-        using var http = new HttpApi(IPAddress.Loopback, port);
+        using var http = new HttpCalls(IPAddress.Loopback, port);
         string[] command =
         [
             .. Programs.Silo,
@@ -160,9 +160,9 @@ public sealed partial class RestartTests
     internal static string ValueOf(string key) => key.Contains(' ', StringComparison.Ordinal) ? $"value of {key}" : "1";
 
     /// <summary>Reads a key until it is returned. Retries after 503. Fails on 404 and on another value.</summary>
-    internal static async Task WaitForValueAsync(HttpApi http, string key, Func<string> explain)
+    internal static async Task WaitForValueAsync(HttpCalls http, string key, Func<string> explain)
     {
-        Answer answer = await HttpApi.UntilKnownAsync(() => http.GetAsync(key), explain);
+        Answer answer = await HttpCalls.UntilKnownAsync(() => http.GetAsync(key), explain);
         Assert.True(answer.Status == 200 && answer.Text == ValueOf(key), $"{key} at {http.Url}: {answer}\n{explain()}");
     }
 

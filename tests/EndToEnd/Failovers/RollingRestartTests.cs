@@ -104,7 +104,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         );
     }
 
-    private static async Task FillAsync(HttpApi gateway, int megabytes)
+    private static async Task FillAsync(HttpCalls gateway, int megabytes)
     {
         byte[] value = new byte[1 << 20];
         new Random(1).NextBytes(value);

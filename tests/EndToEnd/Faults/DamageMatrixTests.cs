@@ -174,7 +174,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
                 null,
                 _cluster.Tails
             );
-            await HttpApi.UntilKnownAsync(() =>
+            await HttpCalls.UntilKnownAsync(() =>
                 _cluster[1].Http.SendAsync(HttpMethod.Put, "/v1/kv/expires?ttl=86400", new StringContent("1"))
             );
             await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline);

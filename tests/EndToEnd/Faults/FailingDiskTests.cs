@@ -42,7 +42,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
     {
         using SmallDisk disk = SmallDisk.Mount("400m");
         await using ProcessCluster cluster = await StartAsync(3, [disk]);
-        HttpApi http = cluster[1].Http;
+        HttpCalls http = cluster[1].Http;
         await http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         Assert.Equal("node-01", before.Primary);
@@ -80,7 +80,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         using SmallDisk second = SmallDisk.Mount("64m");
         SmallDisk[] disks = [first, second];
         await using ProcessCluster cluster = await StartAsync(masters, disks[..masters]);
-        HttpApi http = cluster[1].Http;
+        HttpCalls http = cluster[1].Http;
         await http.PutUntilDoneAsync("first", "1", cluster.Tails);
         if (masters == 2)
         {
@@ -177,7 +177,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
         await using ProcessCluster cluster = await StartAsync(1, []);
-        HttpApi http = cluster[1].Http;
+        HttpCalls http = cluster[1].Http;
         await http.PutUntilDoneAsync("key", "1", cluster.Tails);
 
         using (await SyscallFault.InjectAsync(cluster[1].Process, "fsync,fdatasync,pwrite64", "ENOSPC"))

@@ -46,7 +46,7 @@ public sealed class RelayTests
         await cut.WaitForLogAsync($"does not reach the primary {primary.Name}");
         await WaitForWritesAsync(gateway.Http, cluster);
         Assert.Equal("ok\n", (await cut.Http.FetchAsync("/health/ready")).Text);
-        Assert.Equal($"{WritesInARow}", (await HttpApi.SteadyAsync(() => cut.Http.ReadStrongAsync("key"))).Text);
+        Assert.Equal($"{WritesInARow}", (await HttpCalls.SteadyAsync(() => cut.Http.ReadStrongAsync("key"))).Text);
         Assert.Equal("[first]", await atNode.AskAsync("KEYS fir*"));
 
         using Wire subscriber = await ConnectAsync(cut.Network!);
@@ -91,7 +91,7 @@ public sealed class RelayTests
         return await NetworkNamespace.ConnectRedisAsync(machine, new IPEndPoint(IPAddress.Loopback, RedisPort));
     }
 
-    private static Task WaitForWritesAsync(HttpApi http, ProcessCluster cluster) =>
+    private static Task WaitForWritesAsync(HttpCalls http, ProcessCluster cluster) =>
         Eventually.TrueAsync(
             async () =>
             {

@@ -277,7 +277,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
 
     private static async Task<string?> FindWarningAsync(ProcessCluster cluster, SiloProcess node)
     {
-        Answer answer = await HttpApi.UntilKnownAsync(() => cluster[1].Http.FetchAsync("/v1/cluster"), cluster.Tails);
+        Answer answer = await HttpCalls.UntilKnownAsync(() => cluster[1].Http.FetchAsync("/v1/cluster"), cluster.Tails);
         return JsonDocument
             .Parse(answer.Body)
             .RootElement.GetProperty("warnings")

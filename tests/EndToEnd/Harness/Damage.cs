@@ -25,7 +25,7 @@ internal static class Damage
     }
 
     /// <summary>Stores all keys. They do not fit in memory, so most of them are in tables.</summary>
-    public static Task FillAsync(HttpApi http, Func<string> explain) =>
+    public static Task FillAsync(HttpCalls http, Func<string> explain) =>
         Parallel.ForEachAsync(LargeKeys, new ParallelOptions { MaxDegreeOfParallelism = Concurrency }, async (key, _) =>
             await http.PutUntilDoneAsync(key, ValueOf(key), explain)
         );
@@ -80,7 +80,7 @@ internal static class Damage
     }
 
     /// <summary>Reads every key until it is returned. Fails on a wrong value and on 404.</summary>
-    public static async Task CheckAllAsync(HttpApi http, Func<string> explain)
+    public static async Task CheckAllAsync(HttpCalls http, Func<string> explain)
     {
         foreach (string key in LargeKeys)
         {

@@ -6,7 +6,7 @@ namespace Diststore.EndToEnd.Tests.Harness;
 /// <summary>A gateway in its own process.</summary>
 internal sealed class GatewayProcess : IDisposable
 {
-    private GatewayProcess(ChildProcess process, HttpApi http)
+    private GatewayProcess(ChildProcess process, HttpCalls http)
     {
         Process = process;
         Http = http;
@@ -16,7 +16,7 @@ internal sealed class GatewayProcess : IDisposable
     public ChildProcess Process { get; }
 
     /// <summary>Its HTTP API.</summary>
-    public HttpApi Http { get; }
+    public HttpCalls Http { get; }
 
     /// <summary>Starts a gateway and waits until it is ready.</summary>
     public static async Task<GatewayProcess> StartAsync(
@@ -37,7 +37,7 @@ internal sealed class GatewayProcess : IDisposable
                 .Select(static setting => "--Diststore:" + setting),
         ];
         ChildProcess process = ChildProcess.Start(directory, "gateway", network?.Wrap(command) ?? command);
-        var gateway = new GatewayProcess(process, new HttpApi(address, port, network));
+        var gateway = new GatewayProcess(process, new HttpCalls(address, port, network));
         try
         {
             await Readiness.WaitAsync("the gateway", gateway.Http, process);

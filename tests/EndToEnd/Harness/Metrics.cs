@@ -6,17 +6,17 @@ namespace Diststore.EndToEnd.Tests.Harness;
 internal static class Metrics
 {
     /// <summary>Returns the sum of all series of a name whose labels contain a text.</summary>
-    public static async Task<long> SumAsync(HttpApi http, string name, string labels = "") =>
+    public static async Task<long> SumAsync(HttpCalls http, string name, string labels = "") =>
         (await ValuesAsync(http, name, labels)).Sum(static value => long.Parse(value, CultureInfo.InvariantCulture));
 
     /// <summary>Returns the value of a name that has one series, in seconds.</summary>
-    public static async Task<TimeSpan> TimeAsync(HttpApi http, string name)
+    public static async Task<TimeSpan> TimeAsync(HttpCalls http, string name)
     {
         string seconds = Assert.Single(await ValuesAsync(http, name, labels: ""));
         return TimeSpan.FromSeconds(double.Parse(seconds, CultureInfo.InvariantCulture));
     }
 
-    private static async Task<IEnumerable<string>> ValuesAsync(HttpApi http, string name, string labels)
+    private static async Task<IEnumerable<string>> ValuesAsync(HttpCalls http, string name, string labels)
     {
         Answer metrics = await http.FetchAsync("/metrics");
         if (metrics.Status == 503)

@@ -9,9 +9,9 @@ namespace Diststore.EndToEnd.Tests.Harness;
 internal sealed class PrometheusServer : IDisposable
 {
     private readonly ChildProcess _process;
-    private readonly HttpApi _http;
+    private readonly HttpCalls _http;
 
-    private PrometheusServer(ChildProcess process, HttpApi http) => (_process, _http) = (process, http);
+    private PrometheusServer(ChildProcess process, HttpCalls http) => (_process, _http) = (process, http);
 
     /// <summary>The reason why tests cannot use it here, or <see langword="null"/>.</summary>
     public static string? Missing { get; } =
@@ -32,7 +32,7 @@ internal sealed class PrometheusServer : IDisposable
             $"--web.listen-address={address}:{port}",
         ];
         ChildProcess process = ChildProcess.Start(directory, "prometheus", machine?.Wrap(command) ?? command);
-        var server = new PrometheusServer(process, new HttpApi(address, port, machine));
+        var server = new PrometheusServer(process, new HttpCalls(address, port, machine));
         try
         {
             await Eventually.TrueAsync(

@@ -43,7 +43,7 @@ internal sealed class SiloProcess : IDisposable
         _command = network?.Wrap(command) ?? command;
         const string Tokens = "--Diststore:Security:Tokens=";
         string? tokens = command.FirstOrDefault(static part => part.StartsWith(Tokens, StringComparison.Ordinal));
-        Http = new HttpApi(address, httpPort, network, token: tokens?[Tokens.Length..]);
+        Http = new HttpCalls(address, httpPort, network, token: tokens?[Tokens.Length..]);
         Network = network;
     }
 
@@ -57,7 +57,7 @@ internal sealed class SiloProcess : IDisposable
     public IPAddress Address { get; }
 
     /// <summary>Its HTTP API.</summary>
-    public HttpApi Http { get; }
+    public HttpCalls Http { get; }
 
     /// <summary>True while its process runs.</summary>
     public bool IsRunning => _process is { HasExited: false };
@@ -117,7 +117,7 @@ internal sealed class SiloProcess : IDisposable
 internal static class Readiness
 {
     /// <summary>Polls <c>/health/ready</c>. Fails at once if the program has exited.</summary>
-    public static Task WaitAsync(string name, HttpApi http, ChildProcess process) =>
+    public static Task WaitAsync(string name, HttpCalls http, ChildProcess process) =>
         Eventually.TrueAsync(
             async () =>
             {

@@ -35,7 +35,7 @@ internal sealed class SmallDisk : IDisposable
     /// Makes writes meet a full disk: stores some keys, fills the disks with other files, and overwrites the keys until
     /// the condition holds. Overwrites do not grow the data, so the reserve does not refuse them.
     /// </summary>
-    public static async Task OverflowAsync(SmallDisk[] disks, HttpApi http, Func<Task<bool>> isDone)
+    public static async Task OverflowAsync(SmallDisk[] disks, HttpCalls http, Func<Task<bool>> isDone)
     {
         foreach (string key in Keys)
         {
@@ -53,7 +53,7 @@ internal sealed class SmallDisk : IDisposable
     }
 
     /// <summary>Checks that strong reads return the keys that <see cref="OverflowAsync"/> has stored.</summary>
-    public static async Task HoldsAsync(HttpApi http)
+    public static async Task HoldsAsync(HttpCalls http)
     {
         foreach (string key in Keys)
         {

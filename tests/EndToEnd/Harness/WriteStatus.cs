@@ -13,7 +13,7 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
     /// Reads the status from the API, the health check, the metrics and the command line, and compares them.
     /// </summary>
     /// <returns>The status, or the differences. Each source is updated at another time.</returns>
-    public static async Task<(WriteStatus? Status, string? Problem)> ReadAsync(HttpApi http, string directory)
+    public static async Task<(WriteStatus? Status, string? Problem)> ReadAsync(HttpCalls http, string directory)
     {
         Answer view = await http.FetchAsync("/v1/cluster");
         if (view.Status == 503)
@@ -59,6 +59,6 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
             : (null, $"{http.Url}: {status}, {because}; {ready}; {metrics}; {code} {check}; {shown}");
     }
 
-    private static Task<(int Code, string Output)> RunAsync(HttpApi http, string directory, params string[] command) =>
+    private static Task<(int Code, string Output)> RunAsync(HttpCalls http, string directory, params string[] command) =>
         ChildProcess.RunAsync(directory, [.. Programs.Cli, .. command, "--url", http.Url]);
 }

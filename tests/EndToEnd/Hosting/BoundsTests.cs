@@ -32,7 +32,7 @@ public sealed class BoundsTests
         using GatewayProcess gateway = await cluster.StartGatewayAsync(Of(SettingBounds.Gateway, greatest));
         await gateway.Http.PutUntilDoneAsync("key", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
-        foreach (HttpApi http in new[] { cluster[1].Http, cluster[2].Http, gateway.Http })
+        foreach (HttpCalls http in new[] { cluster[1].Http, cluster[2].Http, gateway.Http })
         {
             await http.PutUntilDoneAsync("key", "2", cluster.Tails);
             await Eventually.TrueAsync(
@@ -47,7 +47,7 @@ public sealed class BoundsTests
             );
             Assert.Equal(
                 200,
-                (await HttpApi.UntilKnownAsync(() => http.FetchAsync("/v1/changes?live=false"), cluster.Tails)).Status
+                (await HttpCalls.UntilKnownAsync(() => http.FetchAsync("/v1/changes?live=false"), cluster.Tails)).Status
             );
             await http.PutUntilDoneAsync("gone", "1", cluster.Tails);
             await http.PutUntilDoneAsync("gone", null, cluster.Tails);

@@ -51,7 +51,7 @@ public sealed class OutputTests
                 "--Logging:LogLevel:Microsoft=Trace",
             ]
         );
-        using var http = new HttpApi(IPAddress.Loopback, ports[0]);
+        using var http = new HttpCalls(IPAddress.Loopback, ports[0]);
         await Eventually.TrueAsync(
             async () =>
             {
@@ -74,7 +74,7 @@ public sealed class OutputTests
             new ParallelOptions { MaxDegreeOfParallelism = Concurrency },
             async (_, _) =>
             {
-                using var once = new HttpApi(IPAddress.Loopback, ports[0]);
+                using var once = new HttpCalls(IPAddress.Loopback, ports[0]);
                 Assert.Equal(isNode ? 200 : 503, (await once.GetAsync("key")).Status);
             }
         );

@@ -31,7 +31,7 @@ public sealed class ServiceTests
                 $"--Diststore:Cluster:Join=127.0.0.1:{ports[2]}",
             ]
         );
-        using var gatewayHttp = new HttpApi(IPAddress.Loopback, ports[3]);
+        using var gatewayHttp = new HttpCalls(IPAddress.Loopback, ports[3]);
 
         // Without a cluster, the gateway reports that it is not ready and asks for more time.
         await ofGateway.ReceiveUntilAsync(

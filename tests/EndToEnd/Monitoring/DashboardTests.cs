@@ -441,7 +441,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
 
         internal int RedisPort { get; } = Ports.Free(1, [IPAddress.Any])[0];
 
-        internal HttpApi Api => Cluster.Running.Last().Http;
+        internal HttpCalls Api => Cluster.Running.Last().Http;
 
         /// <inheritdoc/>
         public async Task InitializeAsync()

@@ -101,7 +101,7 @@ public sealed class EventsTests
     }
 
     // Returns the event as JSON.
-    private static Task<string> WaitForAsync(ProcessCluster cluster, HttpApi http, string kind, string words) =>
+    private static Task<string> WaitForAsync(ProcessCluster cluster, HttpCalls http, string kind, string words) =>
         Eventually.GetAsync<string>(
             async () =>
             {

@@ -107,7 +107,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         MonitoringFiles.CopyTo(_directory.Path, cluster);
         DateTimeOffset start = DateTimeOffset.UtcNow;
         using PrometheusServer prometheus = await PrometheusServer.StartAsync(monitor, _directory.Path);
-        HttpApi[] servers = [gateway.Http, .. cluster.Nodes.Select(static node => node.Http)];
+        HttpCalls[] servers = [gateway.Http, .. cluster.Nodes.Select(static node => node.Http)];
         await UseAsync(servers, cluster);
         await RestartAsync(cluster, prometheus, start);
         await UseAsync(servers, cluster);
@@ -203,9 +203,9 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     }
 
     // Makes the requests that the dashboard counts.
-    private static async Task UseAsync(HttpApi[] servers, ProcessCluster cluster)
+    private static async Task UseAsync(HttpCalls[] servers, ProcessCluster cluster)
     {
-        foreach (HttpApi server in servers)
+        foreach (HttpCalls server in servers)
         {
             await server.PutUntilDoneAsync("key", "1", cluster.Tails);
             await server.GetAsync("key");

@@ -25,7 +25,7 @@ public sealed class StatsTests
         }
 
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
-        HttpApi[] servers = [.. cluster.Nodes.Select(static node => node.Http), gateway.Http];
+        HttpCalls[] servers = [.. cluster.Nodes.Select(static node => node.Http), gateway.Http];
         int[] reads =
         [
             .. Enumerable.Range(1, Keys).SelectMany(static rank => Enumerable.Repeat(rank, ReadsOfFirstKey / rank)),
@@ -33,11 +33,11 @@ public sealed class StatsTests
         new Random(1).Shuffle(reads);
         for (int i = 0; i < reads.Length; i++)
         {
-            (HttpApi server, string key) = (servers[i % servers.Length], Key(reads[i]));
-            Assert.Equal(200, (await HttpApi.SteadyAsync(() => server.ReadAsync(key))).Status);
+            (HttpCalls server, string key) = (servers[i % servers.Length], Key(reads[i]));
+            Assert.Equal(200, (await HttpCalls.SteadyAsync(() => server.ReadAsync(key))).Status);
         }
 
-        foreach (HttpApi server in new[] { cluster[4].Http, gateway.Http })
+        foreach (HttpCalls server in new[] { cluster[4].Http, gateway.Http })
         {
             // The hottest keys are read at all nodes all the time. Their cached entries expire only after minutes.
             JsonElement hot = await WaitForAsync(
@@ -77,7 +77,7 @@ public sealed class StatsTests
 
     // A node that answers late is missing in the response, and a gateway reports every two seconds.
     private static async Task<JsonElement> WaitForAsync(
-        HttpApi server,
+        HttpCalls server,
         string target,
         Func<JsonElement, bool> isGood,
         ProcessCluster cluster

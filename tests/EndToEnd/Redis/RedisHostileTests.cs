@@ -109,7 +109,7 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             ? null
             : string.Join(' ', replies);
 
-    private static async Task<string?> UseHttpAsync(HttpApi http, string value)
+    private static async Task<string?> UseHttpAsync(HttpCalls http, string value)
     {
         (Answer put, Answer read) = (await http.PutAsync("http", value), await http.ReadStrongAsync("http"));
         return put.Status is 201 or 204 && read.Text == value ? null : $"PUT: {put}; GET: {read}";

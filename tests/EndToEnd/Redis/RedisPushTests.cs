@@ -105,7 +105,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
         string backup = Path.Combine(servers.Scripts, "backup");
         await File.WriteAllBytesAsync(
             backup,
-            (await HttpApi.SteadyAsync(() => primary.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"))).Body
+            (await HttpCalls.SteadyAsync(() => primary.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"))).Body
         );
         await AskAsync(secondary, $"MSET {string.Join(' ', Keys.Select(static key => $"{key} 1"))}");
 

@@ -44,7 +44,7 @@ public sealed class RedisServicesTests : IDisposable
                 $"--providers.redis.endpoints={server}",
             ]
         );
-        using var http = new HttpApi(IPAddress.Loopback, ServicePort);
+        using var http = new HttpCalls(IPAddress.Loopback, ServicePort);
         await WaitForStatusAsync("lasting", RoutedStatus);
         Assert.Equal(
             "[notify-keyspace-events AKE]",
@@ -120,7 +120,7 @@ public sealed class RedisServicesTests : IDisposable
     }
 
     // Rspamd expires a token that is neither clearly spam or ham, nor equally both.
-    private static async Task LearnAsync(HttpApi http)
+    private static async Task LearnAsync(HttpCalls http)
     {
         string words = string.Join(' ', Enumerable.Range(0, 1000).Select(static i => $"word{i}"));
         string[] targets = ["/learnspam", "/learnspam", "/learnham"];
@@ -135,7 +135,7 @@ public sealed class RedisServicesTests : IDisposable
     private Task<ProcessCluster> StartClusterAsync() =>
         ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={RedisPort}"] });
 
-    private async Task WithRspamdAsync(IPEndPoint server, string setting, Func<ChildProcess, HttpApi, Task> use)
+    private async Task WithRspamdAsync(IPEndPoint server, string setting, Func<ChildProcess, HttpCalls, Task> use)
     {
         // Rspamd would compile its own list of top-level domains for many seconds.
         await File.WriteAllTextAsync(_directory["domains"], "com\n");
@@ -155,7 +155,7 @@ public sealed class RedisServicesTests : IDisposable
         );
         try
         {
-            using var http = new HttpApi(IPAddress.Loopback, ServicePort);
+            using var http = new HttpCalls(IPAddress.Loopback, ServicePort);
             await Eventually.TrueAsync(async () => (await http.FetchAsync("/ping")).Status == 200, () => rspamd.Tail());
             await use(rspamd, http);
         }

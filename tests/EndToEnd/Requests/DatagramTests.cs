@@ -44,7 +44,7 @@ public sealed class DatagramTests
         foreach (SiloProcess node in cluster.Nodes)
         {
             // The first one waits for the election of the masters.
-            Answer missing = await HttpApi.UntilKnownAsync(() => node.Http.GetAsync("nobody has this"), cluster.Tails);
+            Answer missing = await HttpCalls.UntilKnownAsync(() => node.Http.GetAsync("nobody has this"), cluster.Tails);
             Assert.True(missing.Status == 404, $"{node.Name}: {missing}\n{cluster.Tails()}");
         }
 
@@ -53,20 +53,20 @@ public sealed class DatagramTests
         for (int round = 0; round < 10; round++)
         {
             SiloProcess writer = cluster.Nodes[round % cluster.Nodes.Count];
-            Answer posted = await HttpApi.SteadyAsync(() => writer.Http.PostAsync($"key {round}", $"value {round}"));
+            Answer posted = await HttpCalls.SteadyAsync(() => writer.Http.PostAsync($"key {round}", $"value {round}"));
             Assert.True(posted.Status == 200, $"{writer.Name}: {posted}\n{cluster.Tails()}");
             Answer[] answers = await Task.WhenAll(
-                cluster.Nodes.Select(node => HttpApi.SteadyAsync(() => node.Http.GetAsync($"key {round}")))
+                cluster.Nodes.Select(node => HttpCalls.SteadyAsync(() => node.Http.GetAsync($"key {round}")))
             );
             Assert.All(answers, answer => Assert.Equal((200, $"value {round}"), (answer.Status, answer.Text)));
         }
 
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         SiloProcess third = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
-        Answer deleted = await HttpApi.SteadyAsync(() => third.Http.SendAsync(HttpMethod.Delete, "/v1/kv/key%200"));
+        Answer deleted = await HttpCalls.SteadyAsync(() => third.Http.SendAsync(HttpMethod.Delete, "/v1/kv/key%200"));
         Assert.True(deleted.Status is 204 or 404, $"{deleted}\n{cluster.Tails()}"); // 404 if it was repeated
-        Assert.Equal(404, (await HttpApi.SteadyAsync(() => third.Http.ReadAsync("key 0"))).Status);
-        Assert.Equal(404, (await HttpApi.SteadyAsync(() => third.Http.ReadAsync("never there"))).Status);
+        Assert.Equal(404, (await HttpCalls.SteadyAsync(() => third.Http.ReadAsync("key 0"))).Status);
+        Assert.Equal(404, (await HttpCalls.SteadyAsync(() => third.Http.ReadAsync("never there"))).Status);
     }
 
     private static async Task LocalOnlyIsFoundAsync(ProcessCluster cluster)
@@ -75,11 +75,11 @@ public sealed class DatagramTests
         SiloProcess holder = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
         Assert.Equal(
             200,
-            (await HttpApi.SteadyAsync(() => holder.Http.PostLocalAsync("mine alone", "kept here"))).Status
+            (await HttpCalls.SteadyAsync(() => holder.Http.PostLocalAsync("mine alone", "kept here"))).Status
         );
         foreach (SiloProcess node in cluster.Nodes)
         {
-            Answer answer = await HttpApi.SteadyAsync(() => node.Http.GetAsync("mine alone"));
+            Answer answer = await HttpCalls.SteadyAsync(() => node.Http.GetAsync("mine alone"));
             Assert.True(
                 answer.Status == 200 && answer.Text == "kept here",
                 $"{node.Name}: {answer}\n{cluster.Tails()}"

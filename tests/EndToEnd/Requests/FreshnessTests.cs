@@ -40,8 +40,8 @@ public sealed class FreshnessTests(ITestOutputHelper output)
     {
         await key.RunAsync(TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_FRESHNESS_SECONDS", 8)));
 
-        (HttpApi Node, TimeSpan Age)[] ages = key.Ages();
-        (HttpApi Node, TimeSpan Age) oldest = ages.MaxBy(static read => read.Age);
+        (HttpCalls Node, TimeSpan Age)[] ages = key.Ages();
+        (HttpCalls Node, TimeSpan Age) oldest = ages.MaxBy(static read => read.Age);
         double share = ages.Count(static read => read.Age > Fresh) / (double)ages.Length;
         output.WriteLine(
             string.Create(
@@ -62,7 +62,7 @@ public sealed class FreshnessTests(ITestOutputHelper output)
 /// A key whose value increases by one with each write. Writer and readers share one clock, so the age of each read is
 /// known.
 /// </summary>
-internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
+internal sealed class RewrittenKey(HttpCalls[] nodes, Func<string> explain)
 {
     private const string Key = "rewritten";
     private const int ReadsPerSecond = 1000; // over all nodes
@@ -70,7 +70,7 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
 
     // By number, from 0; no tag if the write was repeated.
     private readonly List<(string? Tag, long AcknowledgedAt)> _writes = [];
-    private readonly List<(HttpApi Node, long BegunAt, int Number, string? Tag)> _reads = []; // guarded by itself
+    private readonly List<(HttpCalls Node, long BegunAt, int Number, string? Tag)> _reads = []; // guarded by itself
 
     /// <summary>The number of writes.</summary>
     public int Writes => _writes.Count;
@@ -82,7 +82,7 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
     public async Task WriteAsync()
     {
         int attempts = 0;
-        Answer answer = await HttpApi.SteadyAsync(() =>
+        Answer answer = await HttpCalls.SteadyAsync(() =>
         {
             attempts++;
             return nodes[_writes.Count % nodes.Length]
@@ -114,7 +114,7 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
     /// <summary>
     /// Returns the age of each read: how long before it a newer value had been acknowledged, or zero.
     /// </summary>
-    public (HttpApi Node, TimeSpan Age)[] Ages()
+    public (HttpCalls Node, TimeSpan Age)[] Ages()
     {
         return [.. _reads.Select(read => (read.Node, AgeOf(read.BegunAt, read.Number, read.Tag)))];
 
@@ -132,10 +132,10 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
         }
     }
 
-    private async Task ReadAsync(HttpApi node)
+    private async Task ReadAsync(HttpCalls node)
     {
         long begunAt = 0;
-        Answer answer = await HttpApi.SteadyAsync(() =>
+        Answer answer = await HttpCalls.SteadyAsync(() =>
         {
             begunAt = Stopwatch.GetTimestamp();
             return node.ReadAsync(Key);

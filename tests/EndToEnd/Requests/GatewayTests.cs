@@ -30,7 +30,7 @@ public sealed class GatewayTests
         var clock = Stopwatch.StartNew();
         doomed.Process.Pause();
         var calls = new List<Task<(string What, Answer Answer, TimeSpan Ended)>>();
-        foreach ((string where, HttpApi http) in new[] { ("gateway", gateway.Http), (witness.Name, witness.Http) })
+        foreach ((string where, HttpCalls http) in new[] { ("gateway", gateway.Http), (witness.Name, witness.Http) })
         {
             foreach (
                 (HttpMethod method, string target) in new[]
@@ -83,7 +83,7 @@ public sealed class GatewayTests
         Assert.Equal(
             404,
             (
-                await HttpApi.UntilKnownAsync(
+                await HttpCalls.UntilKnownAsync(
                     () => gateway.Http.FetchAsync($"/getlocal/key?node={doomed.Name}"),
                     cluster.Tails
                 )
@@ -92,7 +92,7 @@ public sealed class GatewayTests
         Assert.Equal(
             404,
             (
-                await HttpApi.UntilKnownAsync(() => witness.Http.FetchAsync($"/list?node={doomed.Name}"), cluster.Tails)
+                await HttpCalls.UntilKnownAsync(() => witness.Http.FetchAsync($"/list?node={doomed.Name}"), cluster.Tails)
             ).Status
         );
         await gateway.Http.PostUntilDoneAsync("key", "2", cluster.Tails);
@@ -118,7 +118,7 @@ public sealed class GatewayTests
             "gateway",
             [.. Programs.Gateway, $"--Diststore:Http:Port={ports[4]}", $"--Diststore:Cluster:Join=localhost:{ports[2]}"]
         );
-        using var http = new HttpApi(IPAddress.Loopback, ports[4]);
+        using var http = new HttpCalls(IPAddress.Loopback, ports[4]);
         await Eventually.TrueAsync(
             () =>
                 Task.FromResult(
@@ -178,7 +178,7 @@ public sealed class GatewayTests
             }
 
             TimeSpan before = clock.Elapsed;
-            IEnumerable<HttpApi> servers = others.Select(static node => node.Http).Append(gateway.Http);
+            IEnumerable<HttpCalls> servers = others.Select(static node => node.Http).Append(gateway.Http);
             Answer[] lives = await Task.WhenAll(servers.Select(static http => http.FetchAsync("/health/live")));
             Assert.All(lives, static live => Assert.Equal(200, live.Status));
             await Task.Delay(TimeSpan.FromMilliseconds(10), TimeProvider.System); // another process sends no event

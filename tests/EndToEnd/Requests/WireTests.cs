@@ -49,8 +49,8 @@ public sealed class WireTests
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
-        (HttpApi Writer, HttpApi Reader)[] ways = [(cluster[1].Http, gateway.Http), (gateway.Http, cluster[2].Http)];
-        foreach ((HttpApi writer, HttpApi reader) in ways)
+        (HttpCalls Writer, HttpCalls Reader)[] ways = [(cluster[1].Http, gateway.Http), (gateway.Http, cluster[2].Http)];
+        foreach ((HttpCalls writer, HttpCalls reader) in ways)
         {
             await EveryTargetIsAKeyOfItsOwnAsync(writer, reader, cluster);
             await WrongRequestsAreNamedAsync(writer);
@@ -58,7 +58,7 @@ public sealed class WireTests
         }
     }
 
-    private static async Task EveryTargetIsAKeyOfItsOwnAsync(HttpApi writer, HttpApi reader, ProcessCluster cluster)
+    private static async Task EveryTargetIsAKeyOfItsOwnAsync(HttpCalls writer, HttpCalls reader, ProcessCluster cluster)
     {
         foreach (string target in Targets)
         {
@@ -84,7 +84,7 @@ public sealed class WireTests
         }
     }
 
-    private static async Task WrongRequestsAreNamedAsync(HttpApi http)
+    private static async Task WrongRequestsAreNamedAsync(HttpCalls http)
     {
         foreach ((string method, string target, int status) in Wrong)
         {
@@ -94,7 +94,7 @@ public sealed class WireTests
         }
     }
 
-    private static async Task TooLargeIsRefusedAsync(HttpApi http)
+    private static async Task TooLargeIsRefusedAsync(HttpCalls http)
     {
         await Eventually.TrueAsync( // the server closes the connection, which can cut off the response to a slow client
             async () =>

@@ -53,7 +53,7 @@ public sealed class AccessTests : IDisposable
             }
         )
         {
-            using var http = new HttpApi(IPAddress.Loopback, port);
+            using var http = new HttpCalls(IPAddress.Loopback, port);
             await Readiness.WaitAsync(name, http, process);
             await Eventually.TrueAsync(
                 () => AccessMatrix.TryWriteAsync("127.0.0.1", port),
@@ -75,7 +75,7 @@ public sealed class AccessTests : IDisposable
     {
         int redisPort = Ports.Free(1, [IPAddress.Loopback])[0];
         using ChildProcess gateway = StartGateway($"--Diststore:Redis:Port={redisPort}");
-        using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
+        using var http = new HttpCalls(IPAddress.Loopback, _ports[4]);
 
         // This also covers the moment at which the gateway connects.
         await Eventually.TrueAsync(
@@ -107,7 +107,7 @@ public sealed class AccessTests : IDisposable
         Assert.Contains(Reason, await wire.AskAsync("PING"), StringComparison.Ordinal);
         await WaitForLineAsync(gateway, Reason);
         await WaitForWarningOfCheckAsync(gateway, _ports[0], "--token-file", WriteAdminToken());
-        using var node = new HttpApi(IPAddress.Loopback, _ports[0], token: AccessMatrix.Tokens[^1].Text);
+        using var node = new HttpCalls(IPAddress.Loopback, _ports[0], token: AccessMatrix.Tokens[^1].Text);
         Assert.Matches("(?s)\"ready\":false.*serves no client", (await node.FetchAsync("/v1/cluster")).Text);
     }
 

@@ -170,7 +170,7 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
         private WebApplication? _pages;
         private Browser? _browser;
 
-        internal HttpApi Node => _cluster![1].Http;
+        internal HttpCalls Node => _cluster![1].Http;
 
         internal Browser Browser => _browser!;
 

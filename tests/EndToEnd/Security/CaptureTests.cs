@@ -57,7 +57,7 @@ public sealed class CaptureTests : IDisposable
                 Assert.Equal(
                     value,
                     (
-                        await HttpApi.UntilKnownAsync(
+                        await HttpCalls.UntilKnownAsync(
                             () => reader.Http.ReadStrongAsync(key + writer.Name),
                             cluster.Tails
                         )

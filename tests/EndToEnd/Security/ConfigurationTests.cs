@@ -34,7 +34,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
     {
         _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [Founding] });
         using GatewayProcess gateway = await _cluster.StartGatewayAsync(Requires);
-        HttpApi[] all = [.. _cluster.Nodes.Select(static node => node.Http), gateway.Http];
+        HttpCalls[] all = [.. _cluster.Nodes.Select(static node => node.Http), gateway.Http];
         await RunAsync(all[0], "config set Masters:MinInSync 2"); // before the first election
 
         string[] created = (await RunAsync(all[1], "token create shop --role write")).Split('\n');
@@ -59,7 +59,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         await all[0].PutUntilDoneAsync("first", "more than the quota", _cluster.Tails);
         Assert.Contains("--yes", await RunAsync(all[2], "config set Data:MaxBytes 10", exitCode: 5));
         await RunAsync(all[2], "config set Data:MaxBytes 10 --yes");
-        Assert.Equal(507, (await HttpApi.SteadyAsync(() => all[0].PutAsync("second", "1"))).Status);
+        Assert.Equal(507, (await HttpCalls.SteadyAsync(() => all[0].PutAsync("second", "1"))).Status);
         Assert.Contains("--yes", await RunAsync(all[0], "config set Redis:EvictableDatabases 1", exitCode: 5));
 
         _cluster[3].Kill();
@@ -181,7 +181,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
                 Settings = [Founding],
             }
         );
-        HttpApi[] all = [.. _cluster.Nodes.Select(static node => node.Http)];
+        HttpCalls[] all = [.. _cluster.Nodes.Select(static node => node.Http)];
         await all[0].PutUntilDoneAsync("first", "1");
         await _cluster.WaitForRegistryOnThirdNodeAsync();
         string shop = await CreateShopAsync(all[0]);
@@ -273,7 +273,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         }
     }
 
-    private static async Task AssertRefusesAsync(HttpApi node)
+    private static async Task AssertRefusesAsync(HttpCalls node)
     {
         await Eventually.TrueAsync(async () =>
         {
@@ -286,21 +286,21 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
     }
 
     // Does not wait, because a command ends only when all processes have its change.
-    private async Task AssertStatusAsync(int status, string token, params HttpApi[] servers)
+    private async Task AssertStatusAsync(int status, string token, params HttpCalls[] servers)
     {
         foreach (Uri url in servers.Select(static server => new Uri(server.Url)))
         {
-            using var client = new HttpApi(IPAddress.Parse(url.Host), url.Port, _lan?.Server, token);
+            using var client = new HttpCalls(IPAddress.Parse(url.Host), url.Port, _lan?.Server, token);
             Assert.Equal((url, status), (url, (await client.FetchAsync("/v1/access")).Status));
         }
     }
 
-    private async Task<string> CreateShopAsync(HttpApi server) =>
+    private async Task<string> CreateShopAsync(HttpCalls server) =>
         (await RunAsync(server, "token create shop --role write"))
             .Split('\n')
             .Single(static line => !line.Contains(' '));
 
-    private async Task<string> RunAsync(HttpApi server, string arguments, int exitCode = 0)
+    private async Task<string> RunAsync(HttpCalls server, string arguments, int exitCode = 0)
     {
         string[] command = [.. Programs.Cli, .. arguments.Split(' '), "--url", server.Url, "--token-file", "token"];
         var watch = Stopwatch.StartNew();

@@ -47,11 +47,11 @@ internal sealed class ChangeFollower(UpNodes nodes)
     }
 
     /// <summary>Reads the changes so far.</summary>
-    public Task CatchUpAsync(HttpApi http) =>
+    public Task CatchUpAsync(HttpCalls http) =>
         Eventually.TrueAsync(async () => await ReadAsync(http) == 200 ? null : "no response", Eventually.Timeout);
 
     /// <summary>Checks that the mirrored keys are exactly those that the masters list.</summary>
-    public async Task CheckAsync(HttpApi http, string at)
+    public async Task CheckAsync(HttpCalls http, string at)
     {
         Dictionary<string, string?> alive = _state
             .Where(static pair => pair.Value is not null)
@@ -70,7 +70,7 @@ internal sealed class ChangeFollower(UpNodes nodes)
     }
 
     /// <summary>Starts from a listing and resumes at its id.</summary>
-    public async Task BeginWithListingAsync(HttpApi http, string at)
+    public async Task BeginWithListingAsync(HttpCalls http, string at)
     {
         (Dictionary<string, string?> keys, string id) = await ListAsync(http, at);
         (_since, _last) = (id, Parse(id));
@@ -81,7 +81,7 @@ internal sealed class ChangeFollower(UpNodes nodes)
     }
 
     /// <summary>Returns all keys with their versions, and the id of the first page, where a watch can start.</summary>
-    public static async Task<(Dictionary<string, string?> Keys, string Id)> ListAsync(HttpApi http, string at)
+    public static async Task<(Dictionary<string, string?> Keys, string Id)> ListAsync(HttpCalls http, string at)
     {
         var keys = new Dictionary<string, string?>(StringComparer.Ordinal);
         string? after = null,
@@ -89,7 +89,7 @@ internal sealed class ChangeFollower(UpNodes nodes)
         do
         {
             string target = $"/v1/kv?limit=1000{(after is null ? "" : $"&after={Uri.EscapeDataString(after)}")}";
-            Answer page = await HttpApi.UntilKnownAsync(() => http.FetchAsync(target), () => at);
+            Answer page = await HttpCalls.UntilKnownAsync(() => http.FetchAsync(target), () => at);
             Assert.True(page.Status == 200, $"{page}; {at}");
             JsonElement json = JsonDocument.Parse(page.Body).RootElement;
             foreach (JsonElement key in json.GetProperty("keys").EnumerateArray())
@@ -103,7 +103,7 @@ internal sealed class ChangeFollower(UpNodes nodes)
         return (keys, id!);
     }
 
-    private async Task<int> ReadAsync(HttpApi http)
+    private async Task<int> ReadAsync(HttpCalls http)
     {
         Answer answer = await http.FetchAsync($"/v1/changes?since={_since}&live=false");
         Assert.True(answer.Status is 200 or 503, $"/v1/changes?since={_since}: {answer}");

@@ -36,7 +36,7 @@ internal sealed class CounterWriter : IAsyncDisposable
     /// <summary>The number of acknowledged increments.</summary>
     public int Acknowledged => _acknowledged;
 
-    public static CounterWriter OverHttp(HttpApi http, bool hasIdempotencyKeys = true) =>
+    public static CounterWriter OverHttp(HttpCalls http, bool hasIdempotencyKeys = true) =>
         new(async key =>
         {
             using var content = new ByteArrayContent([]);

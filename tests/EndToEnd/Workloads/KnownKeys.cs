@@ -40,7 +40,7 @@ internal sealed class KnownKeys
     /// <param name="explain">Returns details for the failure message.</param>
     /// <param name="length">The length of the rest. It cannot be compressed and differs between keys.</param>
     public async Task WriteAsync(
-        HttpApi http,
+        HttpCalls http,
         IEnumerable<string> keys,
         string? value,
         Func<string> explain,
@@ -109,7 +109,7 @@ internal sealed class KnownKeys
     }
 
     /// <summary>Returns whether a node has the last value of each key. Waits until it answers.</summary>
-    public async Task<bool> AreAllAtAsync(HttpApi http, Func<string> explain)
+    public async Task<bool> AreAllAtAsync(HttpCalls http, Func<string> explain)
     {
         string[] wrong = await Eventually.GetAsync(
             async () => (await FindWrongAsync(http), $"{http.Url} does not answer"),
@@ -121,7 +121,7 @@ internal sealed class KnownKeys
 
     /// <summary>Takes over what a node has, after the cluster has reported a loss.</summary>
     /// <returns>The number of keys whose last acknowledged write is gone.</returns>
-    public async Task<int> AcceptAsync(HttpApi http, Func<string> explain)
+    public async Task<int> AcceptAsync(HttpCalls http, Func<string> explain)
     {
         string?[] read = await Eventually.GetAsync<string?[]>(
             async () => (await ReadAsync(http), $"{http.Url} does not answer"),
@@ -140,7 +140,7 @@ internal sealed class KnownKeys
     }
 
     // Returns a line for each wrong key, or null if the node cannot answer now.
-    private async Task<string[]?> FindWrongAsync(HttpApi http)
+    private async Task<string[]?> FindWrongAsync(HttpCalls http)
     {
         bool mayBeOld = Stopwatch.GetElapsedTime(_written) < Bound;
         if (await ReadAsync(http) is not { } read)
@@ -159,7 +159,7 @@ internal sealed class KnownKeys
     }
 
     // Returns the values in the order of the keys, with null for a key that does not exist.
-    private async Task<string?[]?> ReadAsync(HttpApi http)
+    private async Task<string?[]?> ReadAsync(HttpCalls http)
     {
         using var body = new ByteArrayContent(JsonSerializer.SerializeToUtf8Bytes(new { keys = _last.Keys }));
         body.Headers.ContentType = new MediaTypeHeaderValue("application/json");

@@ -38,7 +38,7 @@ internal sealed class NumberedKey
     /// <summary>
     /// Reads until cancelled, and returns each number with the time at which its read began. 404 counts as 0.
     /// </summary>
-    public static async Task<List<(int Number, long BegunAt)>> ReadAsync(HttpApi http, CancellationToken stop)
+    public static async Task<List<(int Number, long BegunAt)>> ReadAsync(HttpCalls http, CancellationToken stop)
     {
         List<(int, long)> reads = [];
         while (!stop.IsCancellationRequested)

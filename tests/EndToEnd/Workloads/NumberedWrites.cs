@@ -28,14 +28,14 @@ internal sealed class NumberedWrites(int first)
     public long Keys => first + (Done / 2) - Enumerable.Range(0, Done).Count(Deletes);
 
     /// <summary>Stores the first keys as fast as possible.</summary>
-    public Task FillAsync(HttpApi http, int connections, Func<string> explain) =>
+    public Task FillAsync(HttpCalls http, int connections, Func<string> explain) =>
         EachAsync(Enumerable.Range(0, first), connections, number =>
             http.PutUntilDoneAsync(First(number), Padded($"first {number}"), explain)
         );
 
     /// <summary>Writes at a limited rate until cancelled, or until there is no first key left to replace.</summary>
     public async Task RunAsync(
-        HttpApi http,
+        HttpCalls http,
         int perSecond,
         int connections,
         Func<string> explain,

@@ -76,7 +76,7 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
     /// <param name="at">Details for the failure message.</param>
     /// <param name="strongly">Uses strong reads. Other reads may miss the latest writes.</param>
     public static async Task CheckAsync(
-        HttpApi http,
+        HttpCalls http,
         IEnumerable<(OwnKey Key, int LastAcknowledged)> expected,
         string at,
         bool strongly = false
@@ -84,7 +84,7 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
     {
         foreach ((OwnKey key, int last) in expected)
         {
-            Answer answer = await HttpApi.UntilKnownAsync(
+            Answer answer = await HttpCalls.UntilKnownAsync(
                 () => strongly ? http.ReadStrongAsync(key.Name) : http.ReadAsync(key.Name),
                 () => at
             );
@@ -111,7 +111,7 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
         return key;
     }
 
-    private async Task<Answer?> WriteAsync(HttpApi http, OwnKey key, bool deletes)
+    private async Task<Answer?> WriteAsync(HttpCalls http, OwnKey key, bool deletes)
     {
         int attempt = ++key.Attempted;
         if (deletes)

@@ -11,7 +11,7 @@ namespace Diststore.EndToEnd.Tests.Workloads;
 /// server it reads the key, reads it strongly, and reads a key that does not exist. Failures are recorded with their
 /// time, together with the events of the test.
 /// </summary>
-internal sealed class SteadyLoad(params HttpApi[] servers)
+internal sealed class SteadyLoad(params HttpCalls[] servers)
 {
     private const int MinRequests = 200;
 
@@ -29,7 +29,7 @@ internal sealed class SteadyLoad(params HttpApi[] servers)
     /// <summary>Sends requests until cancelled.</summary>
     public async Task RunAsync(int number, CancellationToken stop)
     {
-        (HttpApi writer, HttpApi reader) = (servers[number % servers.Length], servers[(number + 1) % servers.Length]);
+        (HttpCalls writer, HttpCalls reader) = (servers[number % servers.Length], servers[(number + 1) % servers.Length]);
         string key = $"client {number}";
         string path = Uri.EscapeDataString(key);
         for (int round = 1; !stop.IsCancellationRequested; round++)
@@ -60,11 +60,11 @@ internal sealed class SteadyLoad(params HttpApi[] servers)
     }
 
     /// <summary>Checks that a server has the last value of each key. Call it after all clients have ended.</summary>
-    public async Task CheckLastValuesAsync(HttpApi server, Func<string> explain)
+    public async Task CheckLastValuesAsync(HttpCalls server, Func<string> explain)
     {
         foreach ((string key, string value) in _last)
         {
-            Answer answer = await HttpApi.UntilKnownAsync(() => server.ReadStrongAsync(key), explain);
+            Answer answer = await HttpCalls.UntilKnownAsync(() => server.ReadStrongAsync(key), explain);
             Assert.True(answer.Status == 200 && answer.Text == value, $"{key} is not {value}: {answer}\n{explain()}");
         }
     }

@@ -22,12 +22,12 @@ internal sealed record Answer(int Status, byte[] Body, string? ETag, string? Nod
 }
 
 /// <summary>The HTTP API of one node or gateway. Request targets are sent unchanged.</summary>
-internal sealed class HttpApi : IDisposable
+internal sealed class HttpCalls : IDisposable
 {
     private readonly HttpClient _client;
 
     /// <summary>Creates a client for one port.</summary>
-    public HttpApi(IPAddress address, int port, NetworkNamespace? network = null, string? token = null)
+    public HttpCalls(IPAddress address, int port, NetworkNamespace? network = null, string? token = null)
     {
         Url = $"http://{address}:{port}";
         var handler = new SocketsHttpHandler
