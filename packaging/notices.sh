@@ -47,7 +47,7 @@ while read -r type library; do
   done < <(find "$home" -maxdepth 1 -type f -iregex '.*/\(license\|third-?party-?notices?\|notice\)\(\.txt\|\.md\)?' | sort)
 done < <("$(dirname "${BASH_SOURCE[0]}")/libraries.sh" "$folder")
 
-for file in "$folder"/*.so "$folder"/Diststore.Server.dll; do
+for file in "$folder"/*.so "$folder"/Diststore.HttpApi.dll; do
   parts=$licenses/${file##*/}
   [[ -e $parts ]] || continue
   rule

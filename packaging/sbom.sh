@@ -34,7 +34,7 @@ dashboard_libraries() {
       purl = "pkg:npm/" name "@" version
       printf "<component type=\"library\" bom-ref=\"%s\"><name>%s</name><version>%s</version>", purl, name, version
       printf "<licenses><license><id>%s</id></license></licenses><purl>%s</purl></component>\n", license, purl
-    }' "$root/src/Server/Http/Dashboard/vendor/package-lock.json"
+    }' "$root/src/HttpApi/Dashboard/vendor/package-lock.json"
 }
 
 cat >"$work/template.xml" <<END

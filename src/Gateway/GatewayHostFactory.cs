@@ -8,9 +8,9 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Nodes;
 using Diststore.Gateway.Settings;
+using Diststore.HttpApi;
+using Diststore.RedisApi;
 using Diststore.Server.Hosting;
-using Diststore.Server.Http;
-using Diststore.Server.Redis;
 using Orleans.Serialization;
 
 namespace Diststore.Gateway;

@@ -1,8 +1,8 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Server.Http.Requests;
-using Diststore.Server.Http.Responses;
+using Diststore.HttpApi.Requests;
+using Diststore.HttpApi.Responses;
 
 namespace Diststore.Fuzz;
 

@@ -5,8 +5,8 @@ using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Scripts;
-using Diststore.Server.Redis;
-using Diststore.Server.Redis.Sessions;
+using Diststore.RedisApi;
+using Diststore.RedisApi.Sessions;
 using Diststore.Tests.Common;
 using KeraLua;
 

@@ -6,7 +6,7 @@ using Diststore.Core.Model.Writes;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Scripts;
-using Diststore.Server.Redis.Handlers;
+using Diststore.RedisApi.Handlers;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

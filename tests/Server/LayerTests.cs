@@ -3,8 +3,10 @@ using System.Xml.Linq;
 using ArchUnitNET.Domain;
 using ArchUnitNET.Loader;
 using Diststore.Core.Nodes;
+using Diststore.HttpApi;
 using Diststore.Redis;
-using Diststore.Server.Http;
+using Diststore.RedisApi;
+using Diststore.Server.Hosting;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests;
@@ -17,7 +19,7 @@ namespace Diststore.Server.Tests;
 public sealed partial class LayerTests
 {
     private static readonly Architecture Code = new ArchLoader()
-        .LoadAssemblies(typeof(Node).Assembly, typeof(CommandEngine).Assembly, typeof(DiststoreHttp).Assembly)
+        .LoadAssemblies(typeof(Node).Assembly, typeof(CommandEngine).Assembly, typeof(DiststoreServer).Assembly, typeof(DiststoreHttp).Assembly, typeof(RedisServer).Assembly)
         .Build();
 
     // The projects that each project of src may reference. A new project needs an entry here.
@@ -28,9 +30,11 @@ public sealed partial class LayerTests
         ["Contracts"] = ["Core"],
         ["Grains"] = ["Core", "Contracts"],
         ["Redis"] = ["Core"],
-        ["Server"] = ["Redis"],
-        ["Silo"] = ["Core", "Storage", "Contracts", "Grains", "Server"],
-        ["Gateway"] = ["Core", "Contracts", "Server"],
+        ["Server"] = ["Core"],
+        ["HttpApi"] = ["Server", "Redis"],
+        ["RedisApi"] = ["Server", "Redis"],
+        ["Silo"] = ["Core", "Storage", "Contracts", "Grains", "HttpApi", "RedisApi"],
+        ["Gateway"] = ["Core", "Contracts", "HttpApi", "RedisApi"],
         ["Client"] = [],
         ["Cli"] = ["Client"],
     };
@@ -62,11 +66,10 @@ public sealed partial class LayerTests
         ["Settings"],
         ["Connections"],
         ["Hosting"],
-        ["Http", "Redis"],
     ];
 
-    // The empty name stands for the files in Http itself.
-    private static readonly string[][] HttpLayers =
+    // The empty name stands for the files in the folder of the project itself.
+    private static readonly string[][] HttpApiLayers =
     [
         ["Routing", "Settings"],
         ["Responses"],
@@ -85,7 +88,7 @@ public sealed partial class LayerTests
         [""],
     ];
 
-    private static readonly string[][] RedisPortLayers =
+    private static readonly string[][] RedisApiLayers =
     [
         ["Cluster"],
         ["PubSub"],
@@ -140,14 +143,14 @@ public sealed partial class LayerTests
     public void A_folder_of_Server_uses_only_lower_layers() => AssertLayers("Diststore.Server", ServerLayers);
 
     [Fact]
-    public void A_folder_of_Http_uses_only_lower_layers() => AssertLayers("Diststore.Server.Http", HttpLayers);
+    public void A_folder_of_HttpApi_uses_only_lower_layers() => AssertLayers("Diststore.HttpApi", HttpApiLayers);
 
     [Fact]
     public void A_folder_of_the_engine_uses_only_lower_layers() => AssertLayers("Diststore.Redis", EngineLayers);
 
     [Fact]
-    public void A_folder_of_the_Redis_port_uses_only_lower_layers() =>
-        AssertLayers("Diststore.Server.Redis", RedisPortLayers);
+    public void A_folder_of_RedisApi_uses_only_lower_layers() =>
+        AssertLayers("Diststore.RedisApi", RedisApiLayers);
 
     [Fact]
     public void Core_mentions_Redis_only_for_addresses_and_the_names_of_databases()

@@ -9,7 +9,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.Core.Nodes;
 using Diststore.Core.Replication;
-using Diststore.Server.Redis.Cluster;
+using Diststore.RedisApi.Cluster;
 using Diststore.Silo.Hosting;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;

@@ -21,7 +21,9 @@ public sealed class PatchedCopy : IAsyncLifetime
         "tests/Directory.Build.targets",
         "src/Client",
         "src/Core",
+        "src/HttpApi",
         "src/Redis",
+        "src/RedisApi",
         "src/Server",
         "src/Storage/Files/DurableFiles.cs", // the client compiles it too
         "tests/Simulation",

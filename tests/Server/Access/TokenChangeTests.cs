@@ -6,7 +6,7 @@ using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
-using Diststore.Server.Tests.Http.Changes;
+using Diststore.Server.Tests.HttpApi.Changes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Microsoft.Extensions.DependencyInjection;

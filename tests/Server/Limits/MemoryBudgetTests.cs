@@ -1,6 +1,6 @@
 using System.Buffers;
-using Diststore.Server.Http.Changes;
-using Diststore.Server.Http.Responses;
+using Diststore.HttpApi.Changes;
+using Diststore.HttpApi.Responses;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 

@@ -1,6 +1,6 @@
 using System.Net;
-using Diststore.Server.Redis;
-using Diststore.Server.Redis.Sessions;
+using Diststore.RedisApi;
+using Diststore.RedisApi.Sessions;
 
 namespace Diststore.Simulation.Workloads;
 

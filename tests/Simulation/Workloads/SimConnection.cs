@@ -1,4 +1,4 @@
-using Diststore.Server.Redis.Sessions;
+using Diststore.RedisApi.Sessions;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Workloads;

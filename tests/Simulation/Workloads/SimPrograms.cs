@@ -1,8 +1,8 @@
 using System.Globalization;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Server.Redis.Cluster;
-using Diststore.Server.Redis.Sessions;
+using Diststore.RedisApi.Cluster;
+using Diststore.RedisApi.Sessions;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Workloads;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes;
-using Diststore.Server.Redis.Cluster;
+using Diststore.RedisApi.Cluster;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Workloads;

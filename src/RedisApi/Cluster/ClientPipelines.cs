@@ -1,0 +1,228 @@
+using Diststore.Core.Model.Commands;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Resp;
+
+namespace Diststore.RedisApi.Cluster;
+
+/// <summary>The connection of a <see cref="ClientPipelines"/>. Thread-safe.</summary>
+internal interface IPipelineClient
+{
+    ClientGroup Group { get; }
+
+    /// <summary>Called before each pipeline is sent.</summary>
+    void OnSending(Command[] pipeline);
+
+    /// <summary>Called with the outcome of that pipeline.</summary>
+    void OnAnswered(Command[] pipeline, in PipelineOutcome outcome);
+
+    /// <summary>Returns whether the client has closed the connection.</summary>
+    bool HasLeft();
+
+    /// <summary>Records that the client has seen a failure.</summary>
+    void OnFailure();
+}
+
+/// <summary>
+/// Sends the pipelines of one connection, and keeps its writes in their order. A write that may still take effect is
+/// fenced before the connection's next write, or, if the client has timed out and closed, before the next write of its
+/// group. Not thread-safe, except for <see cref="OnClosed"/>.
+/// </summary>
+internal sealed class ClientPipelines(
+    ClusterCalls cluster,
+    WriteSender writes,
+    QuerySender queries,
+    IPipelineClient client
+) : IWaitingClient
+{
+    /// <summary>After so many aborted transactions in a row, a connection asks the primary for a reservation.</summary>
+    public const int AbortsBeforeReservation = 3;
+
+    // After a command that took longer at the primary, the client's next pipeline waits there behind the faster
+    // clients.
+    private static readonly TimeSpan SlowCommandTime = TimeSpan.FromMilliseconds(5);
+
+    private volatile Task<PipelineOutcome>? _writing; // the write under way
+    private volatile Task _fencing = Task.CompletedTask; // of the last write that has ended in doubt
+    private long _lastWriteBegan; // a timestamp; volatile
+    private TimeSpan _writeCost;
+    private int _abortsInARow;
+    private Guid? _reservationId; // set while the transactions of this connection starve
+    private bool _isAbandoned; // interlocked
+
+    /// <summary>The blocking command under way, or null. Its attempt ends with its timeout.</summary>
+    public Waiter? Blocked { get; set; }
+
+    /// <summary>True if the client has left a delayed command. Its further commands must not run.</summary>
+    public bool IsAbandoned => Volatile.Read(ref _isAbandoned);
+
+    public CommandWait BeginWait(Command command) =>
+        command.IsQuery ? cluster.BeginRead(this) : writes.BeginWrite(this);
+
+    /// <summary>Sends a pipeline. If its first command is a query, all must be.</summary>
+    /// <param name="pipeline">The commands.</param>
+    /// <param name="wait">The wait of the first command; null to begin one.</param>
+    /// <param name="isLarge">True for a large command.</param>
+    public async ValueTask<PipelineOutcome> SendAsync(
+        Command[] pipeline,
+        CommandWait? wait = null,
+        bool isLarge = false
+    )
+    {
+        wait ??= BeginWait(pipeline[0]);
+        client.OnSending(pipeline);
+        if (pipeline[0].IsQuery)
+        {
+            PipelineOutcome read = await (
+                isLarge ? queries.SendLargeAsync(pipeline[0], wait) : queries.SendAsync(pipeline, wait)
+            );
+            client.OnAnswered(pipeline, read);
+            return read;
+        }
+
+        Volatile.Write(ref _lastWriteBegan, wait.Began);
+        Task<PipelineOutcome> writing = WriteInOrderAsync(pipeline, wait, isLarge);
+        _writing = writing;
+        PipelineOutcome outcome = await writing;
+        _fencing = outcome.Fencing ?? _fencing;
+        _writing = null;
+        client.OnAnswered(pipeline, outcome);
+        CountAborts(pipeline, outcome.Result?.Results ?? []);
+
+        // A large command does not make its client count as slow, because the primary pauses large commands itself.
+        _writeCost = outcome.Result is { } result && !isLarge ? CostOf(result) : _writeCost;
+        return outcome;
+    }
+
+    /// <summary>
+    /// Sends one command. If it exceeds a limit, sends it again as a large command. While another large command runs,
+    /// the outcome is empty, and the caller tries again.
+    /// </summary>
+    /// <param name="command">The command.</param>
+    /// <param name="wait">The wait of both attempts; null to begin one for each.</param>
+    public async ValueTask<PipelineOutcome> SendWithLargeRetryAsync(Command command, CommandWait? wait = null)
+    {
+        PipelineOutcome outcome = await SendAsync([command], wait);
+        if (outcome.Result?.Results[0].IsOverLimit != true)
+        {
+            return outcome;
+        }
+
+        // The timeout of a blocking command does not end the wait for this attempt, because the key has an element.
+        Waiter? waiter = Blocked;
+        Blocked = null;
+        outcome = await SendAsync([command], wait, isLarge: true);
+        Blocked = waiter;
+        return outcome;
+    }
+
+    /// <summary>
+    /// Sends one command, and returns its result. Throws <see cref="CommandException"/> for an error.
+    /// </summary>
+    public async Task<PipelineResult> SendAloneAsync(Command command)
+    {
+        CommandWait wait = BeginWait(command);
+        PipelineOutcome outcome;
+        do
+        {
+            outcome = await SendWithLargeRetryAsync(command, wait);
+        } while (outcome is { Result: null, Failure: null }); // the end of the wait is a failure
+
+        PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
+        CommandContext.RequireNoError(Errors.TextOf(result.Results[0]));
+        return result;
+    }
+
+    /// <summary>Called as soon as the connection has closed, because its client may write elsewhere at once.</summary>
+    public void OnClosed()
+    {
+        Task settled = SettleAsync();
+        TimeSpan waited = cluster.Time.GetElapsedTime(Volatile.Read(ref _lastWriteBegan));
+        if (waited >= WaitTimes.MinClientTimeout || !_fencing.IsCompleted)
+        {
+            client.Group.AddAbandonedWrite(settled);
+        }
+
+        if (waited >= WaitTimes.DisconnectCheckDelay && !settled.IsCompleted)
+        {
+            Abandon();
+        }
+    }
+
+    public bool HasGivenUp(bool isDelayed)
+    {
+        if (isDelayed && client.HasLeft())
+        {
+            Abandon();
+        }
+
+        return IsAbandoned || (isDelayed && Blocked?.HasEnded == true);
+    }
+
+    // Returns the time of the pipeline's slow commands.
+    private static TimeSpan CostOf(PipelineResult pipeline) =>
+        pipeline
+            .Results.Select(static result => result.Time)
+            .Where(static time => time > SlowCommandTime)
+            .Aggregate(TimeSpan.Zero, static (sum, time) => sum + time);
+
+    private static bool IsWatchedExec(Command command) =>
+        command is ClientCommand { QueuedCommands: not null, Keys.Length: > 0 };
+
+    private void CountAborts(Command[] pipeline, CommandResult[] results)
+    {
+        for (int i = 0; i < results.Length; i++)
+        {
+            if (IsWatchedExec(pipeline[i]))
+            {
+                _abortsInARow = results[i].Status == CommandStatus.Aborted ? _abortsInARow + 1 : 0;
+            }
+        }
+
+        if (_abortsInARow < AbortsBeforeReservation)
+        {
+            _reservationId = null;
+        }
+        else
+        {
+            _reservationId ??= writes.NewReservationId();
+        }
+    }
+
+    // First waits for the writes in doubt of this connection, and of its group's closed connections. Otherwise one of
+    // them could overwrite this one.
+    private async Task<PipelineOutcome> WriteInOrderAsync(Command[] pipeline, CommandWait wait, bool isLarge)
+    {
+        Task groupWrites = client.Group.AbandonedWrites; // later, it could include this write
+        if (!await wait.UntilAsync(_fencing) || !await wait.UntilAsync(groupWrites))
+        {
+            return PipelineOutcome.NotDone(wait);
+        }
+
+        Guid? reservationId =
+            _reservationId is not null && Array.Exists(pipeline, IsWatchedExec) ? _reservationId : null;
+        return await writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge, reservationId);
+    }
+
+    // Completes when each write so far has taken effect, or never will.
+    private async Task SettleAsync()
+    {
+        Task? fencing = _writing is { } writing ? (await writing).Fencing : null;
+        await (fencing ?? _fencing);
+    }
+
+    private void Abandon()
+    {
+        if (Interlocked.Exchange(ref _isAbandoned, value: true))
+        {
+            return;
+        }
+
+        client.Group.AddAbandonedWrite(SettleAsync());
+
+        // Workers often leave a blocking command or a read, and lose nothing by that.
+        if (Blocked is null && _writing is not null)
+        {
+            client.OnFailure();
+        }
+    }
+}

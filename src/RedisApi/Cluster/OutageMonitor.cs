@@ -1,0 +1,88 @@
+using Diststore.Core.Concurrency;
+
+namespace Diststore.RedisApi.Cluster;
+
+/// <summary>
+/// Knows whether the primary serves the reads, or the writes, of this process. If a command fails or is delayed, the
+/// monitor sends <em>probes</em>, which are empty requests, until the primary serves one. Meanwhile commands wait here.
+/// Otherwise thousands of clients would send their pipelines again and again. Thread-safe.
+/// </summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="probe">Sends a probe. Returns null if the primary has served it.</param>
+internal sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>> probe)
+{
+    private readonly Lock _lock = new();
+    private Task? _probing; // guarded by _lock
+    private volatile Outage? _outage; // null until a probe has failed
+
+    public ClusterCalls Cluster => cluster;
+
+    /// <summary>Completes when the present outage ends. It is complete if there is none.</summary>
+    public Task Recovery => _outage?.Probing ?? Task.CompletedTask;
+
+    /// <summary>The reason why the last probe has failed; null if there is no outage.</summary>
+    public string? Reason => _outage?.Reason;
+
+    /// <summary>True if no primary has answered for the failover timeout. Commands then fail at once.</summary>
+    public bool HasTimedOut
+    {
+        get
+        {
+            TimeSpan timeout = cluster.Times.FailoverTimeout;
+            return _outage is { } outage
+                && (
+                    cluster.Time.GetElapsedTime(outage.Since) >= timeout || cluster.Store.TimeWithoutPrimary >= timeout
+                );
+        }
+    }
+
+    /// <summary>Begins to probe, unless that is under way. The task completes when a probe has succeeded.</summary>
+    public Task ProbeAsync()
+    {
+        lock (_lock)
+        {
+            if (_probing is null)
+            {
+                var ended = new TaskCompletionSource();
+                _probing = ended.Task;
+                ClusterCalls.RunInBackground(() => ProbeUntilServedAsync(ended));
+            }
+
+            return _probing;
+        }
+    }
+
+    private async Task ProbeUntilServedAsync(TaskCompletionSource ended)
+    {
+        long since = cluster.Time.GetTimestamp();
+        while (!cluster.HasStopped && await ProbeOnceAsync() is { } failure)
+        {
+            since = failure.IsBusy ? cluster.Time.GetTimestamp() : since;
+            _outage = new Outage(ended.Task, failure.Reason ?? ClusterCalls.NoAnswer, since);
+            await Task.Delay(WaitTimes.RetryPause, cluster.Time);
+        }
+
+        lock (_lock)
+        {
+            _outage = null;
+            _probing = null;
+        }
+
+        ended.SetResult();
+    }
+
+    private async Task<ProbeFailure?> ProbeOnceAsync()
+    {
+        Task<ProbeFailure?> probing = probe();
+        await probing.WaitAsync(WaitTimes.Probe, cluster.Time).IgnoreFailure();
+        return probing.IsCompletedSuccessfully ? await probing : new ProbeFailure(probing.Exception?.Message);
+    }
+
+    // Since is the timestamp from which no primary has answered.
+    private sealed record Outage(Task Probing, string Reason, long Since);
+}
+
+/// <summary>The failure of a probe.</summary>
+/// <param name="Reason">The reason, for clients; null if no answer came.</param>
+/// <param name="IsBusy">True if the primary has answered that it is busy, as during a large write.</param>
+internal sealed record ProbeFailure(string? Reason, bool IsBusy = false);

@@ -1,0 +1,126 @@
+using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.RedisApi.Cluster;
+
+namespace Diststore.RedisApi.PubSub;
+
+/// <summary>
+/// Polls the primary for the messages of all channels. The polls name a log position, so they go on at the next
+/// primary. Thread-safe, but only one loop may call <see cref="PollAsync"/>.
+/// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer needs no disposal.")]
+internal sealed class BrokerSession(ClusterCalls cluster, Guid id)
+{
+    private readonly Lock _lock = new();
+    private readonly TaskCompletionSource _opened = new();
+    private TaskCompletionSource? _requestedCatchUp; // no poll has begun for it yet; guarded by _lock
+    private CancellationTokenSource _interrupt = new(); // ends the wait for a poll that is not urgent; guarded by _lock
+    private bool _hasEnded; // guarded by _lock
+
+    // The polling loop only.
+    private MessageRequest _next = new(MessageRequestKind.Poll, id);
+    private TaskCompletionSource? _catchUp;
+
+    /// <summary>Completes when the session has a position, or has ended.</summary>
+    public Task Opened => _opened.Task;
+
+    /// <summary>Completes when all messages of the writes so far are delivered, or the session has ended.</summary>
+    public Task CatchUpAsync()
+    {
+        TaskCompletionSource catchUp;
+        CancellationTokenSource interrupt;
+        lock (_lock)
+        {
+            if (_hasEnded)
+            {
+                return Task.CompletedTask;
+            }
+
+            _requestedCatchUp ??= new TaskCompletionSource();
+            catchUp = _requestedCatchUp;
+            interrupt = _interrupt;
+        }
+
+        interrupt.Cancel();
+        return catchUp.Task;
+    }
+
+    /// <summary>Delivers the next messages. Returns null, or the reason why messages may have been missed.</summary>
+    /// <param name="wantsEvents">Returns whether the poll must fetch keyspace events too.</param>
+    /// <param name="deliver">Delivers messages, and returns <see cref="MessageRequest.Receivers"/>.</param>
+    public async Task<string?> PollAsync(Func<bool> wantsEvents, Func<Message[], int[]> deliver)
+    {
+        CommandWait wait = cluster.BeginRead(client: null);
+        while (await wait.BeginAttemptAsync())
+        {
+            CancellationToken interrupt = BeginPoll();
+            MessageRequest poll = _next with { WantsEvents = wantsEvents(), IsUrgent = !interrupt.CanBeCanceled };
+            Task<Reply<MessageReply>> polling = cluster.Bus.CallBrokerAsync(poll).AsTask();
+            await polling.WaitAsync(interrupt).IgnoreFailure();
+            if (interrupt.IsCancellationRequested)
+            {
+                continue;
+            }
+
+            Reply<MessageReply> answer = await polling;
+            if (answer.Value is { } reply)
+            {
+                int[] receivers = deliver(reply.Messages!);
+                _next = _next with { Timeline = reply.Timeline, Position = reply.Position, Receivers = receivers };
+                OnDelivered(reply);
+                return null;
+            }
+
+            if (answer.Refusal!.Code == RefusalCode.Gone)
+            {
+                return answer.Refusal.Text;
+            }
+
+            wait.OnFailed(reason: null);
+        }
+
+        return wait.Reason;
+    }
+
+    /// <summary>Ends the waits for this session, and tells the primary, so that no publisher waits for it.</summary>
+    public async Task EndAsync()
+    {
+        lock (_lock)
+        {
+            _hasEnded = true;
+        }
+
+        _opened.TrySetResult();
+        _catchUp?.SetResult();
+        _requestedCatchUp?.SetResult();
+        await cluster.Bus.CallBrokerAsync(new MessageRequest(MessageRequestKind.Leave, id));
+    }
+
+    // Returns the token that interrupts the poll; none if the poll is urgent.
+    private CancellationToken BeginPoll()
+    {
+        lock (_lock)
+        {
+            if (_catchUp is null && _requestedCatchUp is not null)
+            {
+                _catchUp = _requestedCatchUp;
+                _requestedCatchUp = null;
+                _interrupt = new CancellationTokenSource();
+            }
+
+            return _catchUp is null && Opened.IsCompleted ? _interrupt.Token : CancellationToken.None;
+        }
+    }
+
+    private void OnDelivered(MessageReply reply)
+    {
+        _opened.TrySetResult();
+        if (!reply.HasMore)
+        {
+            _catchUp?.SetResult();
+            _catchUp = null;
+        }
+    }
+}

@@ -1,0 +1,45 @@
+using System.Net;
+using System.Net.Sockets;
+using Diststore.Tests.Common.Http;
+
+namespace Diststore.Server.Tests.HttpApi.Endpoints;
+
+public sealed class BackupTests
+{
+    [Fact]
+    public async Task A_backup_is_streamed_part_by_part()
+    {
+        await using var server = await TestServer.StartAsync();
+        server.Store.BackupParts = new Queue<byte[]>(["one "u8.ToArray(), "two"u8.ToArray()]);
+        using HttpResponseMessage answer = await server.Client.PostAsync(
+            new Uri("/v1/cluster/backup", UriKind.Relative),
+            null
+        );
+        Assert.Equal("one two", await answer.Content.ReadAsStringAsync());
+        await server.Store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
+    }
+
+    [Fact]
+    public async Task A_backup_ends_with_its_request()
+    {
+        await using var server = await TestServer.StartAsync();
+        server.Store.BackupParts = new Queue<byte[]>(Enumerable.Repeat(new byte[1 << 20], 100_000));
+        using (var client = new TcpClient())
+        {
+            await client.ConnectAsync(IPAddress.Loopback, server.Port);
+            await client.GetStream().WriteAsync("POST /v1/cluster/backup HTTP/1.1\r\nHost: x\r\n\r\n"u8.ToArray());
+            Assert.Equal(1, await client.GetStream().ReadAsync(new byte[1]));
+            Assert.False(server.Store.BackupEnded.Task.IsCompleted);
+        }
+
+        await server.Store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
+        Assert.NotEmpty(server.Store.BackupParts);
+    }
+
+    [Fact]
+    public async Task A_backup_requires_POST()
+    {
+        await using var server = await TestServer.StartAsync();
+        Assert.Equal(405, (await server.SendAsync("GET", "/v1/cluster/backup")).Status);
+    }
+}

@@ -1,0 +1,31 @@
+using Diststore.RedisApi.Cluster;
+using Diststore.RedisApi.Sessions;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+
+namespace Diststore.Server.Tests.RedisApi.Cluster;
+
+/// <summary>A client that gives its pipelines directly to the senders of a process.</summary>
+internal sealed class FakeWaitingClient(RedisServices services) : IWaitingClient
+{
+    public bool HasLeft { get; set; }
+
+    public bool HasGivenUp(bool isDelayed) => isDelayed && HasLeft;
+
+    public Task<PipelineOutcome> WriteAsync(string[] commands, TimeSpan expectedCost = default, bool isLarge = false) =>
+        services
+            .Writes.SendAsync(
+                [.. commands.Select(TestCommands.Parse)],
+                services.Writes.BeginWrite(this),
+                expectedCost,
+                isLarge
+            )
+            .WaitAsync(Eventually.Timeout);
+
+    /// <summary>Returns the reply to a write, or its failure.</summary>
+    public async Task<string> AskAsync(string command, bool isLarge = false)
+    {
+        PipelineOutcome outcome = await WriteAsync([command], isLarge: isLarge);
+        return outcome.Failure?.Text ?? outcome.Result!.Results[0].Text();
+    }
+}
