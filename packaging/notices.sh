@@ -47,7 +47,13 @@ while read -r type library; do
   done < <(find "$home" -maxdepth 1 -type f -iregex '.*/\(license\|third-?party-?notices?\|notice\)\(\.txt\|\.md\)?' | sort)
 done < <("$(dirname "${BASH_SOURCE[0]}")/libraries.sh" "$folder")
 
-for file in "$folder"/*.so "$folder"/Diststore.HttpApi.dll; do
+# No package names the JavaScript libraries in this assembly. So after a renaming, their licenses would just be missing.
+dashboard=Diststore.HttpApi.dll
+for file in "$folder/$dashboard" "$licenses/$dashboard"; do
+  [[ -s $file ]] || { echo "$file is missing, so the notices would lack the libraries of the dashboard" >&2; exit 1; }
+done
+
+for file in "$folder"/*.so "$folder/$dashboard"; do
   parts=$licenses/${file##*/}
   [[ -e $parts ]] || continue
   rule
