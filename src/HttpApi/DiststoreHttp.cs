@@ -145,11 +145,9 @@ public static class DiststoreHttp
 
     /// <summary>
     /// Adds a stand-in for the API, which answers while the node's real host is not running. <c>/health/live</c>
-    /// returns 200. All other requests get 503 with the reason for the outage.
+    /// returns 200. All other requests get 503 with the <paramref name="reason"/> for the outage, which is called from
+    /// any thread.
     /// </summary>
-    /// <param name="app">The stand-in host.</param>
-    /// <param name="node">The node's name.</param>
-    /// <param name="reason">Returns the reason for the outage. Called from any thread.</param>
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
         HealthRoutes.UseHealthPort(app, isReady: static () => false);

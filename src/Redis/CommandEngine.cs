@@ -107,12 +107,9 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
     /// <summary>
     /// Evaluates a command, a queued command of a transaction or a <c>redis.call</c>, and appends its reply. If it
     /// fails, only this command is rolled back, and its reply is the error. Limits and failures of the store pass
-    /// through as exceptions.
+    /// through as exceptions. <paramref name="isQuotaEnforced"/> is false after a script's first write, because the
+    /// script must then complete.
     /// </summary>
-    /// <param name="command">The command.</param>
-    /// <param name="keys">The entries.</param>
-    /// <param name="reply">Receives the reply.</param>
-    /// <param name="isQuotaEnforced">False after a script's first write, because the script must then complete.</param>
     internal void ExecuteOrRollBack(Command command, KeySpace keys, RespWriter reply, bool isQuotaEnforced)
     {
         keys.CountWork(KeySpace.LookupWork + command.SizeBytes);
@@ -191,7 +188,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 && queuedCommands.All(IsValidQueued);
         }
 
-        // A command without a spec may come from a newer gateway. A refusal would hit all commands of its request.
+        // A command without a spec may come from a newer gateway. It counts as valid, and fails alone later. Otherwise
+        // the node would refuse all commands of its request.
         return FindSpec(command) is not { } spec || Matches(command, spec);
 
         bool IsValidQueued(Command queued) =>
@@ -299,7 +297,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
         return null;
     }
 
-    // A client can repeat the command as fast as it likes.
+    // Logs a repeated failure only once. Otherwise a client that repeats the command could fill the log.
     private void LogOnce(Exception exception)
     {
         string trace = ExceptionText.TraceOf(exception);

@@ -15,7 +15,8 @@ namespace Diststore.RedisApi;
 /// </summary>
 internal sealed class Dispatcher(Session session)
 {
-    // A reply up to this size reuses the reservation of its command. An error would be about as large.
+    // A reply up to this size reuses the reservation of its command. Refusing it would save no memory, because the
+    // error would be about as large.
     private const int SmallReplyBytes = 128;
 
     // The memory that must be free before a further command begins.
@@ -30,7 +31,7 @@ internal sealed class Dispatcher(Session session)
     private readonly CommandQueue _queue = new(session);
     private readonly RespWriter _reply = new(); // of the running handler
 
-    // The settings that the last command of the queue, an EXEC, gives the session if it runs.
+    // If the queue ends with an EXEC, the session gets these settings when that EXEC has run.
     private SessionSettings? _settingsAfterExec;
 
     /// <summary>True if a command waits for <see cref="ExecuteAsync"/>.</summary>
@@ -70,7 +71,7 @@ internal sealed class Dispatcher(Session session)
         bool hadFailed = session.HasFailed;
         for (int i = 0; i < CommandQueue.MaxCommandsAtOnce && HasCommands; i++)
         {
-            // Pushes leave only when the queue is empty, so no command joins it while they wait.
+            // Pushes are sent only when the queue is empty. So while pushes wait, the queue takes no command.
             bool mayAdd = _queue.IsEmpty || session.Mailbox?.IsEmpty != false;
             while (mayAdd && HasRequests && MayBegin(_requests.Peek(), out CommandSpec? spec))
             {

@@ -275,7 +275,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 await Task.WhenAny(read, canSend);
             }
 
-            // Pushes of this size usually keep the buffer reusable, so a stream of them allocates none.
+            // With this limit, the buffer usually stays small enough for reuse. So pushes allocate no new buffers.
             bool? hasMemory = _dispatcher.ReadyMailbox?.TryMoveTo(
                 _session.Replies,
                 RespWriter.MaxKeptBytes / 2,
@@ -359,7 +359,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             && TryHold(RespReader.MaxLineBytes + (3 * _reader.HeldBytes), ReservationMode.CanPause);
     }
 
-    // Executes all waiting commands. For ConnectionLimit they are one request, which a subscriber never ends.
+    // Executes all waiting commands. ConnectionLimit counts them as one request. A subscriber's request never ends,
+    // so its connection is never idle.
     private async ValueTask ExecuteAsync()
     {
         if (!_session.IsListening && !_tracked.TryBeginRequest())

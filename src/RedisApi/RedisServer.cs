@@ -26,14 +26,11 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 
 namespace Diststore.RedisApi;
 
-/// <summary>A port for the Redis protocol.</summary>
-/// <param name="Endpoint">The address and the port.</param>
-/// <param name="UsesLocalCache">
-/// If true, reads may come from the local cache. Otherwise reads return the newest value.
-/// </param>
-/// <param name="Certificates">If set, a connection that begins with a TLS handshake gets TLS.</param>
-/// <param name="RequiresTls">If true, connections without TLS are refused.</param>
-/// <param name="Announced">The address of this process for clients of Sentinel. All ports have the same one.</param>
+/// <summary>
+/// A port for the Redis protocol. Its reads return the newest value, unless it <paramref name="UsesLocalCache"/>. With
+/// <paramref name="Certificates"/>, a connection that begins with a TLS handshake gets TLS. Clients of Sentinel get the
+/// address <paramref name="Announced"/>, which is the same for all ports.
+/// </summary>
 internal sealed record RedisPort(
     IPEndPoint Endpoint,
     bool UsesLocalCache,

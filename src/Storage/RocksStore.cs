@@ -29,7 +29,8 @@ public sealed partial class RocksStore : IStore
     private const int ReplicationScanThreads = 2;
     private const int ListingScanThreads = 2;
 
-    // With more restarts for compactions, a store that keeps growing and shrinking might never complete a scrub.
+    // Limits how often a compaction restarts a scrub. Otherwise a store that keeps growing and shrinking might never
+    // complete one.
     private const int MaxScrubRestarts = 8;
 
     private readonly RocksStoreOptions _options;

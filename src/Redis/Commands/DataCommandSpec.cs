@@ -46,7 +46,7 @@ internal enum CommandFlags
 /// <summary>The spec of a data command, which the engine evaluates.</summary>
 /// <param name="Name">See <see cref="CommandSpec"/>.</param>
 /// <param name="Arity">See <see cref="CommandSpec"/>.</param>
-/// <param name="Flags">Its properties.</param>
+/// <param name="Flags">They decide where and on which thread it runs, and which right it needs.</param>
 /// <param name="Evaluate">
 /// Evaluates it and writes its reply, or throws <see cref="CommandException"/>. Null for a script.
 /// </param>
@@ -59,7 +59,6 @@ internal sealed record DataCommandSpec(
     KeySpec? KeySpec = null
 ) : CommandSpec(Name, Arity)
 {
-    /// <summary>Says which arguments are keys.</summary>
     public KeySpec Keys { get; init; } = KeySpec ?? KeySpec.One;
 
     /// <summary>The type of the collections that it works on. The command table sets it.</summary>

@@ -24,10 +24,9 @@ public static class ClientPorts
 
     /// <summary>
     /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the statistics, and runs the
-    /// connections on the <see cref="ClientScheduler"/>.
+    /// connections on the <see cref="ClientScheduler"/>. A client that is refused at the limit gets the bytes of
+    /// <paramref name="refusal"/>.
     /// </summary>
-    /// <param name="listen">The port.</param>
-    /// <param name="refusal">The bytes that a client gets if its connection is refused at the limit.</param>
     public static void UseLimits(this ListenOptions listen, byte[]? refusal = null)
     {
         IServiceProvider services = listen.ApplicationServices;

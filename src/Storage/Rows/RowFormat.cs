@@ -18,7 +18,7 @@ namespace Diststore.Storage.Rows;
 /// <param name="LiveBytes">The size of key and value in bytes; 0 for a tombstone.</param>
 /// <param name="HasSeparateValue">True if the value has a row of its own.</param>
 /// <param name="Hash">The <see cref="EntryHash"/> of the entry; 0 for a tombstone.</param>
-/// <param name="Length">The entry's place in the index of lengths.</param>
+/// <param name="Length">The entry's row in the index of lengths.</param>
 internal readonly record struct RowMetadata(
     LogPosition Version,
     long? TombstoneTicks,

@@ -477,7 +477,6 @@ internal sealed class StoreWriter(
         /// <summary>The metadata of the store's present entries whose keys the page also has.</summary>
         public Dictionary<string, RowMetadata> Existing { get; } = [];
 
-        /// <summary>The key to continue with.</summary>
         public byte[]? ResumeKey { get; set; }
     }
 }

@@ -24,7 +24,8 @@ public sealed class KeySpace
     public const int LookupWork = 512;
 
     /// <summary>
-    /// The size at which a batch stops collecting keyspace events. So many exceed the backlog's limit anyway.
+    /// The size in bytes at which a batch stops collecting keyspace events. It exceeds the backlog's limit for events,
+    /// so the primary drops all events of such a batch, and reports them as lost.
     /// </summary>
     internal const int MaxEventBytes = 8 << 20;
 
