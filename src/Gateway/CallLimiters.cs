@@ -1,7 +1,7 @@
+using Diststore.Cluster.Nodes.Writes;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Writes;
 
 namespace Diststore.Gateway;
 

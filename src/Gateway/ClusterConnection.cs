@@ -1,6 +1,6 @@
+using Diststore.Cluster.Gateways;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Gateways;
 
 namespace Diststore.Gateway;
 

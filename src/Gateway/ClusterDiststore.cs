@@ -1,8 +1,9 @@
 using System.Runtime.CompilerServices;
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Nodes.Reads;
 using Diststore.Contracts;
-using Diststore.Core.Caching;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -10,7 +11,6 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Reads;
 using Orleans.Serialization;
 
 namespace Diststore.Gateway;

@@ -1,8 +1,8 @@
 using System.Diagnostics.Metrics;
-using Diststore.Core.Caching;
-using Diststore.Core.Gateways;
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Replication;
 using Diststore.Gateway.Settings;
 
 namespace Diststore.Gateway;

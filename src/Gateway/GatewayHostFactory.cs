@@ -1,12 +1,12 @@
 using System.Diagnostics.Metrics;
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
-using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
 using Diststore.Gateway.Settings;
 using Diststore.HttpApi;
 using Diststore.RedisApi;

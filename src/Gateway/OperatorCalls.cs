@@ -1,5 +1,5 @@
+using Diststore.Cluster.Gateways;
 using Diststore.Contracts;
-using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;

@@ -1,7 +1,7 @@
 using System.Net;
+using Diststore.Cluster.Gateways;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Gateways;
 using Diststore.Core.Model.Protocol;
 using Diststore.Server.Settings.Cluster;
 using Microsoft.AspNetCore.Connections;

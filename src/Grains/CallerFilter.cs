@@ -1,10 +1,10 @@
 using System.Collections.Frozen;
 using System.Diagnostics.Metrics;
 using System.Reflection;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains;

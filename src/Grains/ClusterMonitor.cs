@@ -1,10 +1,10 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains;

@@ -1,3 +1,6 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Registry;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -5,9 +8,6 @@ using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
-using Diststore.Core.Registry;
-using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 using Orleans.Concurrency;
 using Orleans.Placement;

@@ -1,10 +1,10 @@
 using System.Net;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;

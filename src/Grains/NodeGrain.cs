@@ -1,3 +1,5 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -8,8 +10,6 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Grains.Events;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;

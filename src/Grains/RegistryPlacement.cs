@@ -1,5 +1,5 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
 using Orleans.Placement;
 using Orleans.Runtime.Placement;
 

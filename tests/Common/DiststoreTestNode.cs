@@ -1,13 +1,13 @@
 using System.Net;
 using Diststore.Client;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.HttpApi;
 using Diststore.HttpApi.Settings;
 using Diststore.Redis;

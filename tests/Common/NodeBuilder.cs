@@ -1,9 +1,9 @@
 using System.Diagnostics.Metrics;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 

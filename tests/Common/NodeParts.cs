@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 
 namespace Diststore.Tests.Common;
 

@@ -1,7 +1,7 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Registry;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
-using Diststore.Core.Registry;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Tests.Common;

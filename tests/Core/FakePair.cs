@@ -1,12 +1,12 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
 
 namespace Diststore.Core.Tests;
 

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 
 namespace Diststore.Core.Tests;
 

@@ -1,13 +1,13 @@
-using Diststore.Core.Caching;
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
 using Diststore.Gateway.Settings;
 using Diststore.Tests.Common;
 

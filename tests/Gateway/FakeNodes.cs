@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using Diststore.Cluster.Gateways;
 using Diststore.Contracts;
-using Diststore.Core.Gateways;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;

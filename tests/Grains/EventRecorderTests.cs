@@ -1,10 +1,10 @@
+using Diststore.Cluster.Registry;
 using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Registry;
 using Diststore.Grains.Events;
 using Microsoft.Extensions.Logging.Abstractions;
 

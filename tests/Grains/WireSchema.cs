@@ -1,7 +1,7 @@
 using System.Reflection;
+using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Contracts;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Nodes.Discovery;
 using Diststore.Redis;
 using Diststore.Storage.Backups;
 using Diststore.Storage.Rows;

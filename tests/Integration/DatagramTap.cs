@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Diststore.Core.Nodes.Discovery;
+using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Grains;
 
 namespace Diststore.Integration.Tests;

@@ -1,4 +1,4 @@
-using Diststore.Core.Replication;
+using Diststore.Cluster.Replication;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

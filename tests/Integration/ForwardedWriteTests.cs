@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
+using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
@@ -10,7 +11,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Tests.Common;

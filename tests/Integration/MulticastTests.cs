@@ -1,8 +1,8 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Nodes.WhoHas;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
-using Diststore.Core.Nodes.Discovery;
-using Diststore.Core.Replication;
 using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -7,7 +8,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Grains;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;

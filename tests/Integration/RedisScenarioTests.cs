@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;

@@ -1,7 +1,7 @@
 using System.Text.Json;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
-using Diststore.Core.Nodes.Discovery;
 using Diststore.Tests.Common;
 using Xunit.Abstractions;
 

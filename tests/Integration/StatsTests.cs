@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using System.Text;
+using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Xunit.Abstractions;

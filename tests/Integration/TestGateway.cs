@@ -1,6 +1,6 @@
 using System.Net;
+using Diststore.Cluster.Gateways;
 using Diststore.Contracts;
-using Diststore.Core.Gateways;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
@@ -8,8 +10,6 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Grains;
 using Diststore.Grains.Hosting;
 using Diststore.Redis;

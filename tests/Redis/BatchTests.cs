@@ -1,12 +1,12 @@
 using System.Diagnostics;
+using Diststore.Cluster.Replication;
+using Diststore.Cluster.Replication.Primary.Evaluation;
+using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary.Evaluation;
-using Diststore.Core.Replication.Primary.Writes;
 using Diststore.HttpApi.Responses;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;

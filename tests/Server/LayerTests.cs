@@ -2,7 +2,8 @@ using System.Text.RegularExpressions;
 using System.Xml.Linq;
 using ArchUnitNET.Domain;
 using ArchUnitNET.Loader;
-using Diststore.Core.Nodes;
+using Diststore.Cluster.Nodes;
+using Diststore.Core.Model;
 using Diststore.HttpApi;
 using Diststore.Redis;
 using Diststore.RedisApi;
@@ -12,14 +13,21 @@ using Diststore.Tests.Common;
 namespace Diststore.Server.Tests;
 
 /// <summary>
-/// Checks the layers of <c>docs/ARCHITECTURE.md</c>. A folder may use its own subfolders and the folders of lower
+/// Checks which projects a project references, and the layers within a project. A folder may use its own subfolders and the folders of lower
 /// layers. Each list has the lowest layer first.
 /// </summary>
 [Trait("Category", "long")]
 public sealed partial class LayerTests
 {
     private static readonly Architecture Code = new ArchLoader()
-        .LoadAssemblies(typeof(Node).Assembly, typeof(CommandEngine).Assembly, typeof(DiststoreServer).Assembly, typeof(DiststoreHttp).Assembly, typeof(RedisServer).Assembly)
+        .LoadAssemblies(
+            typeof(IDiststore).Assembly,
+            typeof(Node).Assembly,
+            typeof(CommandEngine).Assembly,
+            typeof(DiststoreServer).Assembly,
+            typeof(DiststoreHttp).Assembly,
+            typeof(RedisServer).Assembly
+        )
         .Build();
 
     // The projects that each project of src may reference. A new project needs an entry here.
@@ -28,13 +36,14 @@ public sealed partial class LayerTests
         ["Core"] = [],
         ["Storage"] = ["Core"],
         ["Contracts"] = ["Core"],
-        ["Grains"] = ["Core", "Contracts"],
+        ["Cluster"] = ["Core"],
+        ["Grains"] = ["Cluster", "Contracts"],
         ["Redis"] = ["Core"],
         ["Server"] = ["Core"],
         ["HttpApi"] = ["Server", "Redis"],
         ["RedisApi"] = ["Server", "Redis"],
-        ["Silo"] = ["Core", "Storage", "Contracts", "Grains", "HttpApi", "RedisApi"],
-        ["Gateway"] = ["Core", "Contracts", "HttpApi", "RedisApi"],
+        ["Silo"] = ["Cluster", "Storage", "Contracts", "Grains", "HttpApi", "RedisApi"],
+        ["Gateway"] = ["Cluster", "Contracts", "HttpApi", "RedisApi"],
         ["Client"] = [],
         ["Cli"] = ["Client"],
     };
@@ -53,6 +62,10 @@ public sealed partial class LayerTests
     [
         ["Model", "Concurrency"],
         ["Storage"],
+    ];
+
+    private static readonly string[][] ClusterLayers =
+    [
         ["Caching", "Registry", "Paxos"],
         ["Replication"],
         ["Nodes"],
@@ -124,13 +137,14 @@ public sealed partial class LayerTests
     }
 
     [Theory]
+    [InlineData(typeof(IDiststore))]
     [InlineData(typeof(Node))]
     [InlineData(typeof(CommandEngine))]
-    public void Core_and_the_engine_use_no_runtime_no_web_server_no_sockets_and_no_RocksDB(System.Type type)
+    public void Core_Cluster_and_the_engine_use_no_runtime_no_web_server_no_sockets_and_no_RocksDB(System.Type type)
     {
         string[] used = [.. type.Assembly.GetReferencedAssemblies().Select(static assembly => assembly.Name!)];
 
-        Assert.Contains("Orleans.Serialization.Abstractions", used);
+        Assert.Contains("System.Runtime", used);
         Assert.DoesNotContain(used, static name =>
             NotInCore.Any(banned => name.StartsWith(banned, StringComparison.OrdinalIgnoreCase))
         );
@@ -138,6 +152,9 @@ public sealed partial class LayerTests
 
     [Fact]
     public void A_folder_of_Core_uses_only_lower_layers() => AssertLayers("Diststore.Core", CoreLayers);
+
+    [Fact]
+    public void A_folder_of_Cluster_uses_only_lower_layers() => AssertLayers("Diststore.Cluster", ClusterLayers);
 
     [Fact]
     public void A_folder_of_Server_uses_only_lower_layers() => AssertLayers("Diststore.Server", ServerLayers);
@@ -149,15 +166,13 @@ public sealed partial class LayerTests
     public void A_folder_of_the_engine_uses_only_lower_layers() => AssertLayers("Diststore.Redis", EngineLayers);
 
     [Fact]
-    public void A_folder_of_RedisApi_uses_only_lower_layers() =>
-        AssertLayers("Diststore.RedisApi", RedisApiLayers);
+    public void A_folder_of_RedisApi_uses_only_lower_layers() => AssertLayers("Diststore.RedisApi", RedisApiLayers);
 
     [Fact]
-    public void Core_mentions_Redis_only_for_addresses_and_the_names_of_databases()
+    public void Core_and_Cluster_mention_Redis_only_for_addresses_and_the_names_of_databases()
     {
-        IEnumerable<string?> files = CoreLayers
-            .SelectMany(static layer => layer)
-            .Select(static folder => Path.Combine(Programs.Root(), "src", "Core", folder))
+        IEnumerable<string?> files = FoldersOf("Core", CoreLayers)
+            .Concat(FoldersOf("Cluster", ClusterLayers))
             .SelectMany(static folder => Directory.GetFiles(folder, "*.cs", SearchOption.AllDirectories))
             .Where(static file => RedisWords().IsMatch(File.ReadAllText(file)))
             .Select(Path.GetFileName);
@@ -168,13 +183,18 @@ public sealed partial class LayerTests
     [Fact]
     public void A_use_of_a_higher_layer_is_found()
     {
-        string[][] upsideDown = [.. CoreLayers.AsEnumerable().Reverse()];
+        string[][] upsideDown = [.. ClusterLayers.AsEnumerable().Reverse()];
 
         Assert.Contains(
-            "Diststore.Core.Nodes.Node uses Diststore.Core.Replication.NodeContext",
-            FindViolations("Diststore.Core", upsideDown)
+            "Diststore.Cluster.Nodes.Node uses Diststore.Cluster.Replication.NodeContext",
+            FindViolations("Diststore.Cluster", upsideDown)
         );
     }
+
+    private static IEnumerable<string> FoldersOf(string project, string[][] layers) =>
+        layers
+            .SelectMany(static layer => layer)
+            .Select(folder => Path.Combine(Programs.Root(), "src", project, folder));
 
     private static void AssertLayers(string root, string[][] layers)
     {

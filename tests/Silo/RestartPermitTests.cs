@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Silo.Hosting;
 using Diststore.Silo.Settings;

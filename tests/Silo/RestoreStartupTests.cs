@@ -1,6 +1,6 @@
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;

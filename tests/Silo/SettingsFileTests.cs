@@ -1,5 +1,5 @@
 using System.Runtime.Versioning;
-using Diststore.Core.Replication;
+using Diststore.Cluster.Replication;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;

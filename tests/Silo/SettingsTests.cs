@@ -1,6 +1,6 @@
 using System.Net;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Replication;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;

@@ -1,7 +1,7 @@
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 using Diststore.Silo.Voters;
 using Microsoft.Extensions.Logging.Abstractions;
 

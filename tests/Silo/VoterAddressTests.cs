@@ -1,4 +1,4 @@
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Silo.Voters;
 using Diststore.Tests.Common;

@@ -1,10 +1,10 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;

@@ -1,7 +1,7 @@
 using System.Net;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Paxos;
 using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;

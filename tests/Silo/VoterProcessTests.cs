@@ -1,6 +1,6 @@
 using System.Text;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Silo.Hosting;
 using Diststore.Silo.Membership;

@@ -4,7 +4,7 @@ namespace Diststore.Simulation;
 /// Selects the active mutation. Only the patches in <c>Mutations/</c> query it, so unpatched code has no mutations. In
 /// the patched copy, this file is a part of Core.
 /// </summary>
-internal static class Mutation
+public static class Mutation
 {
     private static volatile string? _name;
 

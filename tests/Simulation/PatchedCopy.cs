@@ -20,6 +20,7 @@ public sealed class PatchedCopy : IAsyncLifetime
         "Directory.Packages.props",
         "tests/Directory.Build.targets",
         "src/Client",
+        "src/Cluster",
         "src/Core",
         "src/HttpApi",
         "src/Redis",

@@ -9,8 +9,7 @@ namespace Diststore.Server.Connections;
 /// Computes the request statistics of this process. Each connection counts its own requests without a lock, and these
 /// counts are collected once a second. Latencies and hot keys come from a sample of the requests. Thread-safe.
 /// </summary>
-public sealed class RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time)
-    : IRequestStats
+public sealed class RequestStats(ConnectionLimit connections, ServerOptions options, TimeProvider time) : IRequestStats
 {
     /// <summary>
     /// The number of keys that are tracked. Beyond this number, the key with the fewest requests is dropped.

@@ -12,7 +12,12 @@ public sealed class TrackedConnection
     private int _runningRequests; // their number; negative once it was set to Closed; interlocked
     private long _lastEndedAt;
 
-    internal TrackedConnection(ConnectionContext connection, ClientAccount account, NewConnection asNew, TimeProvider time)
+    internal TrackedConnection(
+        ConnectionContext connection,
+        ClientAccount account,
+        NewConnection asNew,
+        TimeProvider time
+    )
     {
         Connection = connection;
         Account = account;

@@ -1,11 +1,11 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Paxos;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
-using Diststore.Core.Paxos;
-using Diststore.Core.Replication;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Configuration;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 

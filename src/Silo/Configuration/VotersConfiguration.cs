@@ -1,7 +1,7 @@
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;

@@ -1,6 +1,6 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
 using Diststore.Grains;
 using Diststore.Silo.Settings;
 

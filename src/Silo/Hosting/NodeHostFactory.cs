@@ -1,11 +1,11 @@
 using System.Diagnostics.Metrics;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Grains;
 using Diststore.Grains.Events;
 using Diststore.Grains.Hosting;

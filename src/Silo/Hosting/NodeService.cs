@@ -1,5 +1,5 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Nodes;
 using Diststore.Silo.Multicast;
 using Diststore.Silo.Settings;
 

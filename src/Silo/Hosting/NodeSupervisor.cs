@@ -1,7 +1,7 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Nodes;
-using Diststore.Core.Paxos;
 using Diststore.Grains.Events;
 using Diststore.Server.Settings;
 using Diststore.Silo.Membership;

@@ -1,8 +1,8 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Silo.Configuration;
 using Diststore.Silo.Settings;

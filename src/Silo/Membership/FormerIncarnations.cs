@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Silo.Voters;
 
 namespace Diststore.Silo.Membership;

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 using Diststore.Grains.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Silo.Settings;

@@ -1,8 +1,8 @@
 using System.Net;
 using System.Text;
+using Diststore.Cluster.Paxos;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Paxos;
-using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;

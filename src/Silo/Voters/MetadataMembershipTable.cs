@@ -1,6 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Silo.Membership;
 
 namespace Diststore.Silo.Voters;

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 
 namespace Diststore.Silo.Voters;
 

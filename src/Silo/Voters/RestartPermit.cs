@@ -1,6 +1,6 @@
 using System.Text;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 
 namespace Diststore.Silo.Voters;

@@ -1,4 +1,4 @@
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 
 namespace Diststore.Silo.Voters;
 

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Paxos;
 
 namespace Diststore.Silo.Voters;
 

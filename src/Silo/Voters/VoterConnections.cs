@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Silo.Configuration;

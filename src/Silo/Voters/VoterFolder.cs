@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Storage.Files;
 using Microsoft.Win32.SafeHandles;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Silo.Configuration;
 
 namespace Diststore.Silo.Voters;

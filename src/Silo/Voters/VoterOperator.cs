@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 using System.Text.Json;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;

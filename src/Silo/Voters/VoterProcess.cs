@@ -1,8 +1,8 @@
 using System.Net;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;

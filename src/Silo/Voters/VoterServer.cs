@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Text.Json;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Settings;
 using Diststore.Silo.Configuration;

@@ -189,7 +189,9 @@ public sealed class TransferTests : IAsyncLifetime
     [Fact]
     public async Task An_import_takes_a_value_of_16_MiB_whose_bytes_are_all_escaped()
     {
-        await using TestServer to = await TestServer.StartAsync(static options => options.Limits.MaxValueBytes = new(16 << 20));
+        await using TestServer to = await TestServer.StartAsync(static options =>
+            options.Limits.MaxValueBytes = new(16 << 20)
+        );
         _from.Store.Change(new Entry("zeros", new byte[16 << 20], null, new LogPosition(1, 1)));
         await CliRun.OfAsync(_from, "export", Export);
 

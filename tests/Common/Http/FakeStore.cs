@@ -1,4 +1,7 @@
 using System.Collections.Concurrent;
+using Diststore.Cluster.Replication;
+using Diststore.Cluster.Replication.Primary.Evaluation;
+using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -8,9 +11,6 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
-using Diststore.Core.Replication.Primary.Evaluation;
-using Diststore.Core.Replication.Primary.Writes;
 
 namespace Diststore.Tests.Common.Http;
 

@@ -1,5 +1,8 @@
 using System.Diagnostics.Metrics;
 using System.Net;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Registry;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
@@ -7,9 +10,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
-using Diststore.Core.Registry;
-using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Redis.Commands.Collections;
 using Diststore.RedisApi;
@@ -136,7 +136,19 @@ internal sealed class RedisTestServer(
 
     /// <summary>Returns the services of another process that uses this node through a store.</summary>
     public static RedisServices ServicesOn(IDiststore store, TimeProvider time) =>
-        new(store, (IMessageBus)store, store as IRedisLocator, Times, time, Random.Shared, NullLogger.Instance, Command.MaxBytes) { RequeuesPops = true };
+        new(
+            store,
+            (IMessageBus)store,
+            store as IRedisLocator,
+            Times,
+            time,
+            Random.Shared,
+            NullLogger.Instance,
+            Command.MaxBytes
+        )
+        {
+            RequeuesPops = true,
+        };
 
     public Task<Wire> ConnectAsync(bool usesLocalCache = false) =>
         Wire.ConnectAsync(new Uri(app.Urls.ElementAt(usesLocalCache ? 1 : 0)).Port);

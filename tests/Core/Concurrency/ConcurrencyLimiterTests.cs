@@ -1,6 +1,6 @@
+using Diststore.Cluster.Nodes.Writes;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Nodes.Writes;
 
 namespace Diststore.Core.Tests.Concurrency;
 

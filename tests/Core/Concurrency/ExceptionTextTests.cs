@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Net.Sockets;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Paxos;
 
 namespace Diststore.Core.Tests.Concurrency;
 

@@ -1,8 +1,8 @@
-using Diststore.Core.Caching;
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Replication;
 using Diststore.Core.Storage;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,5 +1,5 @@
 using CsCheck;
-using Diststore.Core.Replication;
+using Diststore.Cluster.Replication;
 
 namespace Diststore.Core.Tests.Concurrency;
 

@@ -59,6 +59,9 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
             : (null, $"{http.Url}: {status}, {because}; {ready}; {metrics}; {code} {check}; {shown}");
     }
 
-    private static Task<(int Code, string Output)> RunAsync(HttpCalls http, string directory, params string[] command) =>
-        ChildProcess.RunAsync(directory, [.. Programs.Cli, .. command, "--url", http.Url]);
+    private static Task<(int Code, string Output)> RunAsync(
+        HttpCalls http,
+        string directory,
+        params string[] command
+    ) => ChildProcess.RunAsync(directory, [.. Programs.Cli, .. command, "--url", http.Url]);
 }

@@ -44,7 +44,10 @@ public sealed class DatagramTests
         foreach (SiloProcess node in cluster.Nodes)
         {
             // The first one waits for the election of the masters.
-            Answer missing = await HttpCalls.UntilKnownAsync(() => node.Http.GetAsync("nobody has this"), cluster.Tails);
+            Answer missing = await HttpCalls.UntilKnownAsync(
+                () => node.Http.GetAsync("nobody has this"),
+                cluster.Tails
+            );
             Assert.True(missing.Status == 404, $"{node.Name}: {missing}\n{cluster.Tails()}");
         }
 

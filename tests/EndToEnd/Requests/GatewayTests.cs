@@ -92,7 +92,10 @@ public sealed class GatewayTests
         Assert.Equal(
             404,
             (
-                await HttpCalls.UntilKnownAsync(() => witness.Http.FetchAsync($"/list?node={doomed.Name}"), cluster.Tails)
+                await HttpCalls.UntilKnownAsync(
+                    () => witness.Http.FetchAsync($"/list?node={doomed.Name}"),
+                    cluster.Tails
+                )
             ).Status
         );
         await gateway.Http.PostUntilDoneAsync("key", "2", cluster.Tails);

@@ -49,7 +49,11 @@ public sealed class WireTests
     {
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 2 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
-        (HttpCalls Writer, HttpCalls Reader)[] ways = [(cluster[1].Http, gateway.Http), (gateway.Http, cluster[2].Http)];
+        (HttpCalls Writer, HttpCalls Reader)[] ways =
+        [
+            (cluster[1].Http, gateway.Http),
+            (gateway.Http, cluster[2].Http),
+        ];
         foreach ((HttpCalls writer, HttpCalls reader) in ways)
         {
             await EveryTargetIsAKeyOfItsOwnAsync(writer, reader, cluster);

@@ -29,7 +29,10 @@ internal sealed class SteadyLoad(params HttpCalls[] servers)
     /// <summary>Sends requests until cancelled.</summary>
     public async Task RunAsync(int number, CancellationToken stop)
     {
-        (HttpCalls writer, HttpCalls reader) = (servers[number % servers.Length], servers[(number + 1) % servers.Length]);
+        (HttpCalls writer, HttpCalls reader) = (
+            servers[number % servers.Length],
+            servers[(number + 1) % servers.Length]
+        );
         string key = $"client {number}";
         string path = Uri.EscapeDataString(key);
         for (int round = 1; !stop.IsCancellationRequested; round++)

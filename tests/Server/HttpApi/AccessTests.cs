@@ -12,7 +12,8 @@ public sealed class AccessTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Loopback, "Node-1") }
+        _server = await TestServer.StartAsync(
+            http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Loopback, "Node-1") }
         );
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
@@ -62,7 +63,8 @@ public sealed class AccessTests : IAsyncLifetime
     [Fact]
     public async Task A_server_without_a_list_of_hosts_serves_any_host()
     {
-        await using TestServer any = await TestServer.StartAsync(http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Any, "n") }
+        await using TestServer any = await TestServer.StartAsync(
+            http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Any, "n") }
         );
         Assert.Equal(200, (await any.SendAsync("GET /health/live HTTP/1.1\r\nHost: silo-1:8181\r\n\r\n")).Status);
     }
@@ -74,7 +76,11 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("node-1", 421)]
     public async Task The_servers_own_address_is_always_allowed(string host, int status)
     {
-        await using TestServer named = await TestServer.StartAsync(http: new() { AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"]) }
+        await using TestServer named = await TestServer.StartAsync(
+            http: new()
+            {
+                AllowedHosts = HttpApiOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"]),
+            }
         );
         Assert.Equal(status, (await named.SendAsync($"GET /health/live HTTP/1.1\r\nHost: {host}\r\n\r\n")).Status);
     }

@@ -98,7 +98,10 @@ public sealed class DashboardTests : IAsyncLifetime
     [InlineData("Origin: http://proxy", 403)]
     public async Task Only_the_page_itself_writes_behind_a_proxy_that_replaces_the_host(string headers, int status)
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.UseAdminTokens("secret"), http: new() { AllowedHosts = ["x"] });
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.UseAdminTokens("secret"),
+            http: new() { AllowedHosts = ["x"] }
+        );
         Answer answer = await server.SendAsync(
             "PUT",
             "/v1/kv/k",
@@ -123,8 +126,7 @@ public sealed class DashboardTests : IAsyncLifetime
     [InlineData("evil.example:8000", 421)]
     public async Task Without_tokens_a_page_behind_a_proxy_writes_only_from_an_allowed_host(string host, int status)
     {
-        await using TestServer server = await TestServer.StartAsync(http: new() { AllowedHosts = ["x", "proxy"] }
-        );
+        await using TestServer server = await TestServer.StartAsync(http: new() { AllowedHosts = ["x", "proxy"] });
         string headers = $"Origin: http://{host}\r\nDiststore-Path-Length: 8\r\n";
         Assert.Equal(status, (await server.SendAsync("PUT", "/v1/kv/k", headers, "v")).Status);
     }

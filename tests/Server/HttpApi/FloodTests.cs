@@ -27,7 +27,10 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(static options => options.Limits.MaxClientMemory = new(BudgetBytes), _time);
+        _server = await TestServer.StartAsync(
+            static options => options.Limits.MaxClientMemory = new(BudgetBytes),
+            _time
+        );
         _heapBefore = GC.GetTotalMemory(forceFullCollection: true);
     }
 

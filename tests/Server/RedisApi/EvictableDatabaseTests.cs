@@ -1,9 +1,9 @@
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

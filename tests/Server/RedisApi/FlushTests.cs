@@ -1,7 +1,7 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

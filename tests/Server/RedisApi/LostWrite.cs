@@ -1,6 +1,6 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Net;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
-using Diststore.Core.Paxos;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Configuration;

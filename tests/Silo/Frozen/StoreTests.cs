@@ -1,12 +1,12 @@
 using System.Reflection;
 using System.Security.Cryptography;
+using Diststore.Cluster.Replication.Idempotency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication.Idempotency;
 using Diststore.Redis.Types;
 using Diststore.Storage;
 using Diststore.Storage.Bindings;

@@ -1,6 +1,6 @@
+using Diststore.Cluster.Replication.Secondary;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Replication.Secondary;
 using Diststore.Tests.Common;
 
 namespace Diststore.Simulation.Harness;

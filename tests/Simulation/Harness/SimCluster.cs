@@ -1,11 +1,11 @@
 using System.Globalization;
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
-using Diststore.Core.Replication;
 using Diststore.Redis;
 using Diststore.Simulation.Workloads;
 using Diststore.Tests.Common;

@@ -1,5 +1,5 @@
-using Diststore.Core.Caching;
-using Diststore.Core.Gateways;
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Gateways;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;

@@ -1,10 +1,10 @@
-using Diststore.Core.Gateways;
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 
 namespace Diststore.Simulation.Harness;
 

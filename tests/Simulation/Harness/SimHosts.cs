@@ -1,11 +1,11 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Registry;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
-using Diststore.Core.Registry;
-using Diststore.Core.Replication;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
 

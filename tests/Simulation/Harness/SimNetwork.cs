@@ -1,4 +1,4 @@
-using Diststore.Core.Nodes;
+using Diststore.Cluster.Nodes;
 
 namespace Diststore.Simulation.Harness;
 

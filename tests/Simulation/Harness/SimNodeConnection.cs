@@ -1,6 +1,6 @@
-using Diststore.Core.Gateways;
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Nodes;
 
 namespace Diststore.Simulation.Harness;
 

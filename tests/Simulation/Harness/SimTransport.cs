@@ -1,9 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Nodes;
 
 namespace Diststore.Simulation.Harness;
 

@@ -1,9 +1,9 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Paxos;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation.Harness;

@@ -1,4 +1,4 @@
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation.Harness;

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
-using Diststore.Core.Nodes;
 using Diststore.Simulation.Harness;
 using Diststore.Simulation.Workloads;
 

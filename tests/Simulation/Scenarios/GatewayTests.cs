@@ -1,4 +1,4 @@
-using Diststore.Core.Gateways;
+using Diststore.Cluster.Gateways;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;

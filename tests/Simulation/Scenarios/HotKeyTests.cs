@@ -1,10 +1,10 @@
-using Diststore.Core.Caching;
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Nodes.WhoHas;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Discovery;
-using Diststore.Core.Replication;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Scenarios;

@@ -1,7 +1,7 @@
+using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Discovery;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Scenarios;

@@ -1,6 +1,6 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Scenarios;

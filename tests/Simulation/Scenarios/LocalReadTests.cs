@@ -1,8 +1,8 @@
+using Diststore.Cluster.Nodes.WhoHas;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes.Discovery;
-using Diststore.Core.Replication;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Scenarios;

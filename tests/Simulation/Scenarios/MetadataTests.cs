@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
-using Diststore.Core.Paxos;
 using Diststore.Simulation.Harness;
 using Microsoft.Extensions.Logging;
 using Xunit.Abstractions;

@@ -1,10 +1,10 @@
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
 using Diststore.Simulation.Harness;
 using Diststore.Simulation.Workloads;
 

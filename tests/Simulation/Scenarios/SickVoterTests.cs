@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Diststore.Core.Paxos;
+using Diststore.Cluster.Paxos;
 using Xunit.Abstractions;
 
 namespace Diststore.Simulation.Scenarios;

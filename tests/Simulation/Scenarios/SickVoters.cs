@@ -1,5 +1,5 @@
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
-using Diststore.Core.Paxos;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Scenarios;

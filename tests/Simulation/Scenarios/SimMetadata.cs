@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
+using Diststore.Cluster.Paxos;
 using Diststore.Core.Model;
-using Diststore.Core.Paxos;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Scenarios;

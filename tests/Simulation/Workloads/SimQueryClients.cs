@@ -1,5 +1,5 @@
 using System.Globalization;
-using Diststore.Core.Nodes;
+using Diststore.Cluster.Nodes;
 using Diststore.Simulation.Harness;
 using Diststore.Tests.Common;
 

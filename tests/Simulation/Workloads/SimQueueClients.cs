@@ -1,6 +1,6 @@
 using System.Globalization;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Nodes;
 using Diststore.RedisApi.Cluster;
 using Diststore.Simulation.Harness;
 

@@ -1,10 +1,10 @@
 using System.Globalization;
 using System.Text;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Simulation.Harness;
@@ -91,7 +91,20 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         Pump pump,
         WaitTimes times,
         int maxValueBytes = MaxValueBytes
-    ) => new(store, (IMessageBus)store, store as IRedisLocator, times, clock, pump.Random, NullLogger.Instance, maxValueBytes) { RequeuesPops = true };
+    ) =>
+        new(
+            store,
+            (IMessageBus)store,
+            store as IRedisLocator,
+            times,
+            clock,
+            pump.Random,
+            NullLogger.Instance,
+            maxValueBytes
+        )
+        {
+            RequeuesPops = true,
+        };
 
     /// <summary>Splits a command at its spaces.</summary>
     public static RespRequest RequestOf(string command) =>

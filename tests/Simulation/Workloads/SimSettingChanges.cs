@@ -1,9 +1,9 @@
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Replication;
 using Diststore.Simulation.Harness;
 using Diststore.Tests.Common;
 

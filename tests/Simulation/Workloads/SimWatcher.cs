@@ -1,7 +1,7 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Nodes;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Workloads;

@@ -20,7 +20,14 @@ public sealed class ChangesTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(options => options.Limits.MaxWatchers = 2, http: new() { ChangeHeartbeat = TimeSpan.FromMilliseconds(200), ChangeSourceTimeout = TimeSpan.FromSeconds(2) });
+        _server = await TestServer.StartAsync(
+            options => options.Limits.MaxWatchers = 2,
+            http: new()
+            {
+                ChangeHeartbeat = TimeSpan.FromMilliseconds(200),
+                ChangeSourceTimeout = TimeSpan.FromSeconds(2),
+            }
+        );
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -72,7 +79,9 @@ public sealed class ChangesTests : IAsyncLifetime
     [Fact]
     public async Task Watchers_get_half_of_the_connections()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.Limits.MaxConnections = 3);
+        await using TestServer server = await TestServer.StartAsync(static options =>
+            options.Limits.MaxConnections = 3
+        );
         using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false, MaxResponseDrainSize = 0 });
         client.BaseAddress = new Uri($"http://127.0.0.1:{server.Port}");
         using HttpResponseMessage first = await WatchAsync(),

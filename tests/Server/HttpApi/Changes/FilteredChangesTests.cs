@@ -18,8 +18,7 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(http: new() { ChangeHeartbeat = TimeSpan.FromMilliseconds(200) }
-        );
+        _server = await TestServer.StartAsync(http: new() { ChangeHeartbeat = TimeSpan.FromMilliseconds(200) });
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 

@@ -20,7 +20,9 @@ public sealed class NodeKeyRoutesTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(http: new() { MaxNodeListings = 2, NodeListingRetryTime = TimeSpan.FromSeconds(30) });
+        _server = await TestServer.StartAsync(
+            http: new() { MaxNodeListings = 2, NodeListingRetryTime = TimeSpan.FromSeconds(30) }
+        );
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 

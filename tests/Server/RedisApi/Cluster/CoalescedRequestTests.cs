@@ -1,8 +1,8 @@
 using System.Text;
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Tests.Common;

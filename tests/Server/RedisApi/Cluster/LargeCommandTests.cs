@@ -1,8 +1,8 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Redis;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Replication.Primary.Writes;
 using Diststore.RedisApi.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

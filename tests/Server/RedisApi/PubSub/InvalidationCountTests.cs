@@ -1,9 +1,9 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Nodes;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -1,0 +1,389 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Cluster.Caching;
+
+/// <summary>
+/// Serves reads with bounded staleness from cached entries. Gateways and cache nodes use this class. A poller fetches
+/// the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe; reads take no
+/// lock.
+/// <para>
+/// The freshness is the time at which the cache was last known to be current. <see cref="Find"/> reads the freshness
+/// first, and then the entry. <see cref="Advance"/> removes changed entries first, and then moves the freshness
+/// forward. Therefore a value is never older than reported.
+/// </para>
+/// </summary>
+internal sealed class LocalCache
+{
+    private const int MaxKeysPerYield = 10_000; // keys that OnDeletedAsync checks before it yields
+
+    private readonly Lock _lock = new();
+    private readonly TimeProvider _time;
+    private readonly CacheTable _table; // written under _lock
+    private readonly CacheAdmission _admission; // guarded by _lock
+    private volatile CacheState _state = CacheState.Empty; // written under _lock
+    private volatile TaskCompletionSource? _nextLookup;
+
+    /// <summary>Creates an empty cache.</summary>
+    /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
+    /// <param name="timeToLive">How long an entry is served at most, apart from outages.</param>
+    /// <param name="time">The clock.</param>
+    public LocalCache(long maxBytes, TimeSpan timeToLive, TimeProvider time)
+    {
+        _time = time;
+        _table = new CacheTable(maxBytes, timeToLive, time, () => _state.CurrentAsOf.Age(time));
+        _admission = new CacheAdmission(_table);
+    }
+
+    /// <summary>The log position through which the cache is current, and as of which time.</summary>
+    public CacheState CurrentState => _state;
+
+    /// <inheritdoc cref="CacheTable.Count"/>
+    public int Count => _table.Count;
+
+    /// <summary>The sum of <see cref="Entry.SizeBytes"/>.</summary>
+    public long Bytes => _table.Bytes;
+
+    /// <summary>The keys of all values, in no order.</summary>
+    public IEnumerable<string> Keys => _table.Keys;
+
+    /// <summary>The hot keys whose copies have changed, or will soon expire.</summary>
+    public RefreshQueue RefreshQueue => _table.RefreshQueue;
+
+    /// <summary>
+    /// Finds an entry or an absence. The result reports its freshness. A look-up for another node
+    /// (<paramref name="isForPeer"/>) does not make the key hot.
+    /// </summary>
+    public LookupResult Find(string key, bool isForPeer = false)
+    {
+        _nextLookup?.TrySetResult();
+
+        // The state is read before the entry, so the entry is at least as fresh as the state says.
+        CacheState state = _state;
+        _table.TryGet(key, out Entry? cached, out TimeSpan? timeToLive, isForPeer);
+        if (cached?.Version < state.MinVersion)
+        {
+            cached = null;
+        }
+
+        bool isAbsent = cached is { IsTombstone: true };
+        return new LookupResult(
+            isAbsent ? null : cached,
+            state.CurrentAsOf.Age(_time),
+            state.CompleteThrough ?? LogPosition.Zero,
+            state.Timeline,
+            timeToLive,
+            IsAbsent: isAbsent
+        );
+    }
+
+    /// <summary>Completes inside the next call of <see cref="Find"/>. Only one caller can wait.</summary>
+    public Task WaitForLookupAsync()
+    {
+        _nextLookup = new TaskCompletionSource();
+        return _nextLookup.Task;
+    }
+
+    /// <inheritdoc cref="CacheTable.Peek"/>
+    public EntryHeader? Peek(string key) => _table.Peek(key);
+
+    /// <summary>
+    /// Applies a response of the upstream. Ignores the response if another response has advanced the cache since the
+    /// request. Only a page that reaches the upstream's latest change (<see cref="InvalidationPage.IsComplete"/>) makes
+    /// the cache fresher.
+    /// </summary>
+    /// <param name="stateAtRequest">The value of <see cref="CurrentState"/> when the request was sent.</param>
+    /// <param name="page">The changes.</param>
+    /// <param name="sent">
+    /// When the request was sent. The cache is then current as of that time, minus the page's age.
+    /// </param>
+    public AdvanceResult Advance(CacheState stateAtRequest, InvalidationPage page, FreshnessTimestamp sent)
+    {
+        lock (_lock)
+        {
+            if (_state.CompleteThrough != stateAtRequest.CompleteThrough || _state.Timeline != stateAtRequest.Timeline)
+            {
+                return AdvanceResult.Ignored;
+            }
+
+            bool wasReset = _admission.Advance(page);
+            FreshnessTimestamp currentAsOf = wasReset ? FreshnessTimestamp.Never : _state.CurrentAsOf;
+            if (page.IsComplete)
+            {
+                currentAsOf = FreshnessTimestamp.Later(currentAsOf, sent.Minus(page.Age, _time));
+            }
+
+            _state = new CacheState(page.Timeline, _admission.CompleteThrough, currentAsOf, _admission.MinVersion);
+            return wasReset ? AdvanceResult.Reset : AdvanceResult.Advanced;
+        }
+    }
+
+    /// <inheritdoc cref="CacheAdmission.TryAdd"/>
+    public bool TryAdd(Entry entry, Guid timeline, LogPosition currentAt, TimeSpan? timeToLive)
+    {
+        lock (_lock)
+        {
+            return _admission.TryAdd(entry, timeline, currentAt, timeToLive);
+        }
+    }
+
+    /// <summary>Caches the entry or the absence that a read has fetched. Returns false if it is not cached.</summary>
+    public bool TryAdd(string key, in ReadResult result, in ReadOptions options)
+    {
+        if (options.NoStore || result.Origin is not { } origin || result.ToCacheEntry(key) is not { } entry)
+        {
+            return false;
+        }
+
+        // A read that includes local-only entries has no use for an absence.
+        if (entry.IsTombstone && options.Scope != ReadScope.Replicated)
+        {
+            return false;
+        }
+
+        return TryAdd(entry, origin.Timeline, origin.CompleteThrough, result.RemainingTimeToLive);
+    }
+
+    /// <summary>Invalidates the keys that this process has deleted by prefix.</summary>
+    /// <param name="deleted">
+    /// The keys. <see cref="DeletedKeys.DeletedThrough"/> is the log position at which the prefix delete began. An
+    /// entry with a higher version stays, because its key may have been written again.
+    /// </param>
+    /// <param name="endOfDeletes">
+    /// The log position at which the prefix delete ended, so it includes all tombstones. If the cache is already
+    /// current through that position, the poller has removed the entries, and no scan is needed.
+    /// </param>
+    public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition endOfDeletes)
+    {
+        lock (_lock)
+        {
+            _admission.OnDeleted(deleted);
+            if (_state.CompleteThrough >= endOfDeletes)
+            {
+                return;
+            }
+        }
+
+        // DropOlderThan keeps an entry with exactly the given version, but an entry at DeletedThrough must go too.
+        var oldestSurvivingVersion = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
+        int checkedKeys = 0;
+        foreach (string key in _table.Keys)
+        {
+            if (deleted.Contains(key))
+            {
+                lock (_lock)
+                {
+                    _table.DropOlderThan(key, oldestSurvivingVersion);
+                }
+            }
+
+            checkedKeys++;
+            if (checkedKeys % MaxKeysPerYield == 0)
+            {
+                await Task.Yield();
+            }
+        }
+    }
+
+    /// <inheritdoc cref="CacheAdmission.IsSuperseded"/>
+    public bool IsSuperseded(Entry entry)
+    {
+        lock (_lock)
+        {
+            return _admission.IsSuperseded(entry);
+        }
+    }
+
+    /// <summary>Returns whether a change of the key is known that is newer than the result of a read.</summary>
+    public bool IsSuperseded(string key, in ReadResult result) =>
+        result.ToCacheEntry(key) is { } entry && IsSuperseded(entry);
+
+    /// <summary>
+    /// Invalidates the keys of a page that this process is about to pass on to its clients. Such a page can be ahead of
+    /// the cache's own polls. Otherwise a client that hears of a change could then read the old value here, and keep it.
+    /// </summary>
+    public void OnAnnouncing(InvalidationPage page)
+    {
+        lock (_lock)
+        {
+            if (page.Timeline != _state.Timeline)
+            {
+                Clear();
+                return;
+            }
+
+            if (page.RequiresReset)
+            {
+                OnUnknownChanges(page.Through);
+            }
+
+            foreach (ChangedKey change in page.Changes)
+            {
+                _admission.OnChanged(change);
+            }
+        }
+    }
+
+    /// <inheritdoc cref="CacheAdmission.OnChanged"/>
+    public void OnChanged(ChangedKey change)
+    {
+        lock (_lock)
+        {
+            _admission.OnChanged(change);
+        }
+    }
+
+    /// <summary>
+    /// Invalidates the keys that an acknowledged request of this process has written. If this process knows a key's new
+    /// value, it caches that value.
+    /// </summary>
+    /// <param name="request">The request.</param>
+    /// <param name="result">The request's result.</param>
+    /// <param name="elapsed">
+    /// The time since the request was sent. This time is subtracted from each time to live.
+    /// </param>
+    public void OnWritten(WriteRequest request, in WriteResult result, TimeSpan elapsed)
+    {
+        if (result is { Outcome: WriteOutcome.ConditionFailed, Committed: { } committed })
+        {
+            lock (_lock)
+            {
+                request.ListKeys().ForEach(key => _admission.OnConditionFailed(key, committed));
+            }
+        }
+
+        if (!result.IsAcknowledged)
+        {
+            return;
+        }
+
+        if (request is not Transaction transaction)
+        {
+            if (Array.Exists(result.Pipelines!, static pipeline => pipeline.HasManyKeys))
+            {
+                lock (_lock)
+                {
+                    _table.Clear();
+                    OnUnknownChanges(result.Version);
+                }
+            }
+
+            foreach (KeyVersion newest in result.Pipelines!.SelectMany(static pipeline => pipeline.Versions))
+            {
+                OnChanged(new ChangedKey(newest.Key, newest.Version));
+            }
+
+            return;
+        }
+
+        for (int i = 0; i < transaction.Operations.Length; i++)
+        {
+            LogPosition version = result.Results is { } results ? results[i].Version : result.Version;
+            if (version == LogPosition.Zero)
+            {
+                continue; // the operation has changed nothing
+            }
+
+            Write write = transaction.Operations[i];
+            AddWritten(write, version, result, elapsed);
+            OnChanged(new ChangedKey(write.Key, version));
+        }
+    }
+
+    /// <inheritdoc cref="CacheTable.QueueExpiring"/>
+    public bool QueueExpiringCopies()
+    {
+        lock (_lock)
+        {
+            return _table.QueueExpiring();
+        }
+    }
+
+    /// <inheritdoc cref="CacheTable.DropExpired"/>
+    public void DropExpired()
+    {
+        lock (_lock)
+        {
+            _table.DropExpired();
+        }
+    }
+
+    /// <summary>
+    /// Removes all entries. The cache accepts no new entries until the next response of the upstream.
+    /// </summary>
+    public void Clear()
+    {
+        lock (_lock)
+        {
+            _admission.Clear();
+            _state = CacheState.Empty with { Timeline = _admission.Timeline };
+        }
+    }
+
+    // Called under the lock.
+    private void OnUnknownChanges(LogPosition through)
+    {
+        _admission.OnUnknownChanges(through);
+        _state = _state with { MinVersion = _admission.MinVersion };
+    }
+
+    // Caches the value of an acknowledged write, if this process knows the resulting entry.
+    private void AddWritten(Write write, LogPosition version, in WriteResult result, TimeSpan elapsed)
+    {
+        // A replay is the stored outcome of an earlier attempt. That attempt may be long ago, so the entry's remaining
+        // time to live is unknown.
+        if (result.IsReplay)
+        {
+            return;
+        }
+
+        // A delete leaves no value, and only the masters know the result of a change of the expiry or of an increment.
+        if (write.Kind != WriteKind.PutOrDelete || write.Value is null)
+        {
+            return;
+        }
+
+        // ExpiresAt is a time on the primary's clock. This process cannot read that clock, so the remaining time to
+        // live is unknown.
+        if (write.ExpiresAt is not null)
+        {
+            return;
+        }
+
+        var entry = new Entry(write.Key, write.Value, write.ContentType, version);
+        TryAdd(entry, result.Timeline, currentAt: version, write.TimeToLive - elapsed);
+    }
+
+    /// <summary>The effect of a response of the upstream.</summary>
+    internal enum AdvanceResult
+    {
+        /// <summary>The response was ignored.</summary>
+        Ignored = 0,
+
+        /// <summary>Changed entries were removed.</summary>
+        Advanced = 1,
+
+        /// <summary>All entries were removed.</summary>
+        Reset = 2,
+    }
+
+    /// <summary>The log position through which the cache is current, and as of which time.</summary>
+    /// <param name="Timeline">The timeline id of the position.</param>
+    /// <param name="CompleteThrough">
+    /// All changes through this position are known; <see langword="null"/> if none are.
+    /// </param>
+    /// <param name="CurrentAsOf">The time at which the cache was last known to be current.</param>
+    /// <param name="MinVersion">See <see cref="CacheAdmission.MinVersion"/>.</param>
+    internal sealed record CacheState(
+        Guid Timeline,
+        LogPosition? CompleteThrough,
+        FreshnessTimestamp CurrentAsOf,
+        LogPosition MinVersion = default
+    )
+    {
+        public static CacheState Empty { get; } = new(Guid.Empty, null, FreshnessTimestamp.Never);
+    }
+}

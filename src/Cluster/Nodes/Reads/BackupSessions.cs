@@ -1,0 +1,161 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using Diststore.Cluster.Replication;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Cluster.Nodes.Reads;
+
+/// <summary>
+/// Serves backups in parts. The store writes a backup into a pipe, and pauses while the pipe is full. The client reads
+/// the parts from that pipe. An open backup holds a snapshot of the store, so a backup is ended if its client stops
+/// reading. Node scheduler only.
+/// </summary>
+internal sealed class BackupSessions(NodeContext context)
+{
+    /// <summary>The limit of concurrent backups.</summary>
+    public const int MaxOpen = 2;
+
+    public const int PartBytes = 512 << 10;
+
+    private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan DiskCheckPeriod = TimeSpan.FromMilliseconds(100);
+
+    private readonly Dictionary<Guid, Session> _openSessions = [];
+
+    public static Refusal NoMaster { get; } = Refusal.Unavailable("no in-sync master responds");
+
+    /// <summary>Returns the id of a new backup.</summary>
+    public Reply<Guid> Start()
+    {
+        if (_openSessions.Count >= MaxOpen)
+        {
+            return Refusal.Busy("too many backups are running; try again later");
+        }
+
+        var session = new Session(RandomIds.Create(context.Random), context.Timestamp);
+        _openSessions[session.Id] = session;
+
+        // An open backup keeps the store from closing, so the backup must end when the node stops.
+        session.StopRegistration = context.Stopping.UnsafeRegister(_ => End(session.Id), state: null);
+        context.Supervise(WriteBackupToPipeAsync(session));
+        context.Supervise(EndWhenIdleAsync(session));
+        context.Supervise(EndWhenDiskFillsAsync(session));
+        return session.Id;
+    }
+
+    /// <summary>
+    /// Reads the next part of a backup. An empty part means that the backup is complete. A part whose bytes are
+    /// <see langword="null"/> means that the backup has failed or does not exist.
+    /// </summary>
+    public async Task<BackupPart> ReadAsync(Guid id)
+    {
+        if (!_openSessions.TryGetValue(id, out Session? session))
+        {
+            return new BackupPart(Bytes: null);
+        }
+
+        session.LastReadAt = context.Timestamp;
+        try
+        {
+            byte[] bytes = await ReadPartAsync(session.Pipe.Reader);
+            if (bytes.Length == 0)
+            {
+                End(session.Id);
+            }
+
+            return new BackupPart(bytes);
+        }
+        catch (Exception e) when (e is not OperationCanceledException)
+        {
+            End(session.Id);
+            return new BackupPart(Bytes: null);
+        }
+    }
+
+    /// <summary>Ends a backup. Returns <see langword="false"/> if it does not exist.</summary>
+    public bool End(Guid id)
+    {
+        if (!_openSessions.Remove(id, out Session? session))
+        {
+            return false;
+        }
+
+        session.StopRegistration.Dispose();
+        session.Ended.Cancel();
+        session.Pipe.Reader.Complete();
+        return true;
+    }
+
+    private static async Task<byte[]> ReadPartAsync(PipeReader reader)
+    {
+        // Without AsTask, the pipe would not continue this method on the node's scheduler.
+        System.IO.Pipelines.ReadResult read = await reader.ReadAtLeastAsync(PartBytes).AsTask();
+        byte[] bytes = read.Buffer.Slice(0, Math.Min(PartBytes, read.Buffer.Length)).ToArray();
+        reader.AdvanceTo(read.Buffer.GetPosition(bytes.Length));
+        return bytes;
+    }
+
+    private async Task WriteBackupToPipeAsync(Session session)
+    {
+        try
+        {
+            await context.Store.WriteBackupAsync(session.Pipe.Writer.AsStream(leaveOpen: true), session.Ended.Token);
+            await session.Pipe.Writer.CompleteAsync();
+        }
+        catch (StoreFailedException e)
+        {
+            // The store is damaged. The pipe passes the error to ReadAsync. The rethrow stops this node.
+            await session.Pipe.Writer.CompleteAsync(e);
+            throw;
+        }
+        catch (Exception e)
+        {
+            context.Log.BackupFailed(ExceptionText.ReasonOf(e));
+            await session.Pipe.Writer.CompleteAsync(e);
+        }
+    }
+
+    private async Task EndWhenIdleAsync(Session session)
+    {
+        while (_openSessions.ContainsKey(session.Id))
+        {
+            await context.Delay(IdleLimit);
+            if (context.TimeSince(session.LastReadAt) >= IdleLimit)
+            {
+                End(session.Id);
+            }
+        }
+    }
+
+    // The snapshot of a backup keeps all values that are overwritten meanwhile. So the store could fill its own disk,
+    // and never compact again. A backup that begins on a full disk goes on, because it may have to rescue the data.
+    private async Task EndWhenDiskFillsAsync(Session session)
+    {
+        bool hadRoom = context.Store.RecentSpace != DiskSpace.Full;
+        while (hadRoom && _openSessions.ContainsKey(session.Id))
+        {
+            await context.Delay(DiskCheckPeriod);
+            if (context.Store.RecentSpace == DiskSpace.Full && End(session.Id))
+            {
+                context.Log.BackupFailed("this node's disk has filled up; free space, and start the backup again");
+            }
+        }
+    }
+
+    private sealed class Session(Guid id, long lastReadAt)
+    {
+        public Guid Id => id;
+
+        public long LastReadAt { get; set; } = lastReadAt;
+
+        public CancellationTokenRegistration StopRegistration { get; set; }
+
+        public CancellationTokenSource Ended { get; } = new();
+
+        public Pipe Pipe { get; } =
+            new(new PipeOptions(pauseWriterThreshold: 4 * PartBytes, resumeWriterThreshold: 2 * PartBytes));
+    }
+}

@@ -1,0 +1,160 @@
+using Diststore.Cluster.Replication;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Cluster.Nodes;
+
+/// <summary>Changes roles on request, and before the node stops.</summary>
+internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, ActiveRequests requests)
+{
+    /// <summary>A stopping master waits this long for a successor, which may have to sync first.</summary>
+    public static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
+
+    private volatile bool _isStopping;
+
+    /// <summary>True if the node is stopping. Thread-safe.</summary>
+    public bool IsStopping => _isStopping;
+
+    /// <inheritdoc cref="PingReply.StepDownEpoch"/>
+    public long StepDownEpoch { get; private set; }
+
+    private string Name => context.Name;
+
+    /// <summary>Records that the node is stopping. Thread-safe.</summary>
+    public void OnStopping() => _isStopping = true;
+
+    /// <summary>Passes an operator's request to the registry. Thread-safe.</summary>
+    public Task<RoleResult> CallRegistryAsync(
+        Func<IRegistry, Task<RoleResult>> request,
+        CancellationToken cancellation
+    ) => ServeAsync(() => CallRegistryOnceAsync(request), cancellation);
+
+    /// <summary>
+    /// Gives up this node's role. A primary hands its role over to the secondary. A secondary or learner
+    /// stops being a master. Thread-safe.
+    /// </summary>
+    public Task<RoleResult> StepDownAsync() => ServeAsync(GiveUpRoleAsync, CancellationToken.None);
+
+    /// <summary>
+    /// Before this node stops, tries for <see cref="HandOverTimeout"/> to give its role as a master to another node.
+    /// Node scheduler only.
+    /// </summary>
+    public async Task TryLeaveMastersAsync()
+    {
+        try
+        {
+            await GiveUpRoleWhileCandidateExistsAsync().WaitAsync(HandOverTimeout, context.Time, context.Stopping);
+        }
+        catch (Exception e) when (e is TimeoutException or StoreFailedException)
+        {
+            context.Log.StoppedWithRole(roleManager.Role);
+        }
+        catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
+        {
+            // The node has failed meanwhile, and has no role any more.
+        }
+    }
+
+    private async Task<RoleResult> ServeAsync(Func<Task<RoleResult>> request, CancellationToken cancellation)
+    {
+        var whenStopped = new RoleResult(Doubt: ActiveRequests.StoppedMessage);
+        RoleResult result = await requests.ServeAsync(request, whenStopped, cancellation);
+        return result with { Node = Name };
+    }
+
+    private async Task<RoleResult> CallRegistryOnceAsync(Func<IRegistry, Task<RoleResult>> request)
+    {
+        try
+        {
+            Task<RoleResult> call = request(context.Transport.Registry);
+            RoleResult reply = await call.WaitAsync(context.Settings.WriteTimeout, context.Time, context.Stopping);
+            roleManager.Views.Adopt(reply.View);
+            return reply;
+        }
+        catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
+        {
+            context.Log.RegistryCallFailed(ExceptionText.ReasonOf(e));
+            return new RoleResult(Doubt: "the registry does not answer; the outcome is unknown");
+        }
+    }
+
+    private async Task<RoleResult> GiveUpRoleAsync()
+    {
+        MasterView? view = roleManager.Views.Active;
+        switch (roleManager.Role)
+        {
+            case NodeRole.Primary when view is { OtherInSync: false }:
+                string text = $"{Name} is the only in-sync master; no other node can take its role";
+                return RoleResult.Refused(RefusalCode.NotAllowed, text);
+            case NodeRole.Primary:
+                await roleManager.Primary!.Handover.RunAsync();
+
+                // Otherwise the next step-down could find a slow node still in its former role, and would do nothing.
+                await roleManager.Views.AdoptAndWaitAsync(roleManager.Views.Newest!);
+                break;
+            case NodeRole.Secondary or NodeRole.Learner:
+                StepDownEpoch = view!.Epoch;
+                await AskRegistryToRemoveSelfAsync(roleManager.Views.Active!);
+                break;
+            default:
+                return RoleResult.Refused(RefusalCode.NotAllowed, $"{Name} is not a master");
+        }
+
+        // A new view is not enough, because it may come from the step-down of the other master.
+        NodeRole role = roleManager.Views.Newest!.RoleOf(context.Self);
+        bool isDone = view!.Primary == context.Self ? role != NodeRole.Primary : role == NodeRole.Cache;
+        return new RoleResult(Doubt: isDone ? null : $"the registry has not taken the role from {Name}; try again");
+    }
+
+    // Repeats until this node is no longer a master (its role is then Cache), or until no candidate remains. A
+    // candidate is a node that could take the role. A stopping node is no candidate: if all nodes stop at once, the
+    // role would otherwise only move between them. A node that does not answer may be a candidate, so the loop waits up
+    // to Settings.StallLimit for such nodes.
+    private async Task GiveUpRoleWhileCandidateExistsAsync()
+    {
+        long candidateSeenAt = context.Timestamp;
+        while (roleManager.Role != NodeRole.Cache)
+        {
+            PingReply?[] others = await context.PingOthersAsync();
+            if (others.Any(static other => other is { CanTakeRole: true }))
+            {
+                candidateSeenAt = context.Timestamp;
+            }
+            else
+            {
+                bool haveAllReplied = others.All(static other => other is not null);
+                if (haveAllReplied || context.TimeSince(candidateSeenAt) >= context.Settings.StallLimit)
+                {
+                    return;
+                }
+            }
+
+            MasterView view = roleManager.Views.Active!;
+            if (roleManager.Primary is not { } primary)
+            {
+                await AskRegistryToRemoveSelfAsync(view);
+            }
+            else if (others.Any(other => other is { IsLeaving: false } && other.Id == view.Other))
+            {
+                // Only the other master can become the primary. It has answered, and is not stopping.
+                await primary.Handover.RunAsync();
+            }
+
+            await context.Delay(NodeContext.RetryPause);
+        }
+    }
+
+    private async Task AskRegistryToRemoveSelfAsync(MasterView view)
+    {
+        MasterView? stored = await context.CallRegistryAsync(registry =>
+            registry.LeaveAsync(view.Epoch, context.Self, stops: _isStopping)
+        );
+        if (stored is not null)
+        {
+            await roleManager.Views.AdoptAndWaitAsync(stored);
+        }
+    }
+}

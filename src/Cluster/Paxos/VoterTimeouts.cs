@@ -1,0 +1,22 @@
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Cluster.Paxos;
+
+/// <summary>The timeouts of the voters and their clients.</summary>
+/// <param name="ReplyTimeout">The setting <c>Masters:ReplyTimeout</c>, from which all of them follow.</param>
+public sealed record VoterTimeouts(TimeSpan ReplyTimeout)
+{
+    /// <summary>The timeouts for the default of the setting.</summary>
+    public static VoterTimeouts Default { get; } = new(TimeSpan.FromSeconds(1));
+
+    /// <summary>
+    /// The timeout of a call between voters. The call can wait for two fsyncs: a running one, and then its own.
+    /// </summary>
+    public TimeSpan Vote => new FailureTimeouts(ReplyTimeout).Disk;
+
+    /// <summary>The time after which a proposer stops repeating a failed round, and a client a failed read.</summary>
+    public TimeSpan Retries => 3 * Vote;
+
+    /// <summary>The timeout of a client's call to a voter. It includes the proposer's last round.</summary>
+    public TimeSpan Attempt => Retries + (2 * Vote);
+}

@@ -1,0 +1,13 @@
+namespace Diststore.Cluster.Registry;
+
+/// <summary>Settings of the registry.</summary>
+/// <param name="MinInSync">The smallest in-sync set with which the primary accepts writes.</param>
+/// <param name="RestartGrace">
+/// How long no other node replaces a master that has stopped gracefully. With zero, the
+/// default, the master is replaced at once.
+/// </param>
+public sealed record RegistrySettings(int MinInSync = 1, TimeSpan RestartGrace = default)
+{
+    /// <summary>The timeout of a call between nodes. The registry's own timeouts follow from it.</summary>
+    public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
+}

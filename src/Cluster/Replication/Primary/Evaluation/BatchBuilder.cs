@@ -1,0 +1,226 @@
+using System.Collections.Immutable;
+using Diststore.Cluster.Replication.Idempotency;
+using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Cluster.Replication.Primary.Evaluation;
+
+/// <summary>
+/// Builds a batch: evaluates requests in order on one <see cref="KeySpace"/>, assigns versions to their entries, and
+/// adds their idempotency records. One thread at a time.
+/// </summary>
+/// <param name="keys">The key space that the requests read and change.</param>
+/// <param name="logEnd">The last position of the log before this batch.</param>
+/// <param name="usage">
+/// Says which limits of the store are reached, and how far idempotency records have expired.
+/// </param>
+internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage usage)
+{
+    private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
+
+    // By B+tree id: the number of tree references that this batch adds, less those that it replaces. A rename does
+    // both.
+    private readonly Dictionary<string, int> _referenceChanges = [];
+
+    /// <summary>The position of the batch's last entry so far, or the end of the log.</summary>
+    public LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
+
+    /// <summary>Returns the batch, or <see langword="null"/> if no request wrote anything.</summary>
+    public Batch? ToBatch()
+    {
+        keys.NewTrees.ForEach(tree => CountReference(tree, change: -1));
+
+        // A tree without a reference can have any number of pages, so a task deletes them in steps.
+        foreach ((string tree, int change) in _referenceChanges)
+        {
+            if (change < 0)
+            {
+                AddSystemKey(SystemKeys.OfTask(TaskKind.DropTree, tree), value: [], keys.Now);
+            }
+        }
+
+        return _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now, CollectMessages());
+    }
+
+    /// <summary>Evaluates a <see cref="Transaction"/>, and adds its entries to the batch.</summary>
+    public WriteEvaluation Evaluate(WaitingWrite write)
+    {
+        if (ReplayIfRepeated(write) is { } replay)
+        {
+            return replay;
+        }
+
+        // Expired keys get their tombstones even if the transaction is refused.
+        write.Keys.ForEach(key => keys.StateOf(key));
+        AssignVersions();
+
+        var transaction = (Transaction)write.Request;
+        var evaluator = new TransactionEvaluator(this, keys, write.IsEviction);
+        WriteEvaluation? full = RefusalIfRecordsAreFull(transaction);
+        WriteEvaluation evaluation = evaluator.FindRefusal(transaction) ?? full ?? evaluator.Perform(transaction);
+        bool needsRecord = evaluation.Wrote || transaction.IsRepeat;
+        if (transaction.IdempotencyToken is not { } token || !needsRecord)
+        {
+            return evaluation;
+        }
+
+        if (full is not null)
+        {
+            return full;
+        }
+
+        AddSystemKey(write.RecordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived));
+        return evaluation with { Wrote = true };
+    }
+
+    /// <summary>
+    /// Evaluates each <see cref="CommandRequest"/> until the batch is full, and sets its
+    /// <see cref="WaitingWrite.Evaluation"/>. Versions are assigned last. So a key gets one entry, however many clients
+    /// change it.
+    /// </summary>
+    public void Evaluate(List<WaitingWrite> writes, PipelineEvaluator evaluator)
+    {
+        foreach (WaitingWrite write in writes)
+        {
+            write.Evaluation = ReplayIfRepeated(write)
+                ?? RefusalIfRecordsAreFull(write.Request)
+                ?? Execute(write, evaluator);
+            if (evaluator.IsFull)
+            {
+                break;
+            }
+        }
+
+        AssignVersions();
+        foreach (WaitingWrite write in writes)
+        {
+            if (write.Evaluation?.Pipelines is { } pipelines)
+            {
+                write.Evaluation = write.Evaluation with
+                {
+                    Version = LastPosition,
+                    Pipelines = evaluator.WithVersions((CommandRequest)write.Request, pipelines),
+                };
+            }
+        }
+    }
+
+    /// <summary>Adds the changes of the key space to the batch.</summary>
+    public void AssignVersions() => keys.TakeChanges(Add);
+
+    private Message[] CollectMessages()
+    {
+        bool hasTooManyEvents = Message.SizeOf(keys.Events) > MessageBacklog.MaxEventBytes;
+        return hasTooManyEvents ? [Message.LostEvents, .. keys.Messages] : [.. keys.Events, .. keys.Messages];
+    }
+
+    private WriteEvaluation Execute(WaitingWrite write, PipelineEvaluator evaluator)
+    {
+        var request = (CommandRequest)write.Request;
+
+        // The sender has received the results of these earlier requests, so their records are emptied. If a record were
+        // deleted instead, a late duplicate of its request would be evaluated again.
+        foreach (string key in request.Confirmed ?? [])
+        {
+            AddSystemKey(SystemKeys.ShortIdempotencyRecord(key), IdempotencyRecord.OfPipelines([]));
+        }
+
+        int writesBefore = keys.WriteCount;
+        PipelineResult[] pipelines =
+            request.IdempotencyToken?.Attempt == Attempt.Fence ? [] : evaluator.Evaluate(request);
+
+        // A repeated request needs a record even if it wrote nothing, so that an earlier attempt cannot run later.
+        bool needsRecord = keys.WriteCount > writesBefore || request.IsRepeat;
+        if (needsRecord && write.RecordKey is { } recordKey)
+        {
+            AddSystemKey(recordKey, IdempotencyRecord.OfPipelines(pipelines));
+        }
+
+        return new WriteEvaluation(WriteOutcome.Done, Wrote: needsRecord, Pipelines: pipelines);
+    }
+
+    // Returns the outcome of an earlier attempt, or a refusal if that outcome may be forgotten. Otherwise returns null.
+    private WriteEvaluation? ReplayIfRepeated(WaitingWrite write)
+    {
+        if (write.Request.IdempotencyToken is not { } token)
+        {
+            return null;
+        }
+
+        long expiredThrough = usage.Of(token).ExpiredThrough;
+        KeyState record = keys.StateOf(write.RecordKey!);
+        if (record.Value is null || record.Header!.Version.Sequence <= expiredThrough)
+        {
+            // The position is from before the first attempt, so a record of this request would have a higher sequence.
+            // Such a record may have expired in three cases: the position is missing, the position is on another
+            // timeline, or records with a higher sequence have expired.
+            bool mayHaveLostRecord =
+                token.Position is not { } position
+                || position.Timeline != keys.Timeline
+                || position.Sequence < expiredThrough;
+            return mayHaveLostRecord ? new WriteEvaluation(WriteOutcome.PositionExpired) : null;
+        }
+
+        if (write.Request is Transaction)
+        {
+            return IdempotencyRecord.Replay(record.Value, token.Fingerprint);
+        }
+
+        if (IdempotencyRecord.PipelinesOf(record.Value) is not { } pipelines)
+        {
+            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
+        }
+
+        // The keys of a large command were not read ahead, so their versions are unknown.
+        pipelines = Array.ConvertAll(pipelines, pipeline => pipeline with { HasManyKeys = write.IsLarge });
+        return new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines);
+    }
+
+    private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request) =>
+        request.IdempotencyToken is { } token && usage.Of(token).IsFull
+            ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
+            : null;
+
+    private void AddSystemKey(string key, byte[] value, DateTimeOffset? dueAt = null) =>
+        Add(new Entry(key, value, Format: default, Version: default, dueAt));
+
+    private void Add(Entry change)
+    {
+        Entry entry = change with { Version = new LogPosition(keys.FirstPosition.Epoch, LastPosition.Sequence + 1) };
+        _entries.Add(entry);
+        CountReference(keys.Stored.GetValueOrDefault(entry.Key).Live?.Format.Tree, change: -1);
+        CountReference(entry.Format.Tree, change: 1);
+        keys.Stored[entry.Key] = KeyState.Of(entry);
+    }
+
+    private void CountReference(string? tree, int change)
+    {
+        if (tree is not null)
+        {
+            _referenceChanges[tree] = _referenceChanges.GetValueOrDefault(tree) + change;
+        }
+    }
+}
+
+/// <summary>Says which limits of the store are reached, and how far idempotency records have expired.</summary>
+/// <param name="GrowthRefusal">The limit that keeps the stored data from growing, if any.</param>
+/// <param name="Idempotency">The state of the normal idempotency records.</param>
+/// <param name="ShortIdempotency">The state of the short-lived idempotency records.</param>
+internal readonly record struct StoreUsage(
+    WriteRefusal GrowthRefusal,
+    IdempotencyUsage Idempotency,
+    IdempotencyUsage ShortIdempotency
+)
+{
+    /// <summary>Returns the state of the normal or the short-lived records, whichever the request uses.</summary>
+    public IdempotencyUsage Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
+}
+
+/// <summary>The state of one kind of idempotency records: the normal or the short-lived ones.</summary>
+/// <param name="IsFull">The records have reached their limit.</param>
+/// <param name="ExpiredThrough">Records through this sequence have expired.</param>
+internal readonly record struct IdempotencyUsage(bool IsFull, long ExpiredThrough);

@@ -1,0 +1,196 @@
+using Diststore.Cluster.Replication.Primary.Replica;
+using Diststore.Cluster.Replication.Primary.Writes;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Cluster.Replication.Primary.Evaluation;
+
+/// <summary>Turns writes into a batch. It answers no write, and changes nothing. Node scheduler only.</summary>
+internal sealed class BatchEvaluator(
+    NodeContext context,
+    PrimaryState primary,
+    LogTail log,
+    ReplicaProgress otherMaster,
+    PubSubBroker broker,
+    Handover handover
+)
+{
+    // The maximum number of idempotency records in the store, including those that have expired and are not purged yet.
+    // Short-lived records have a separate limit, NodeSettings.ShortIdempotencyMaxBytes.
+    private const long MaxIdempotencyRecords = 1_000_000;
+
+    /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
+    public KeyEventMask EventFlags { get; private set; }
+
+    /// <summary>The number of keys that have expired since this node became the primary.</summary>
+    public long ExpiredKeys { get; private set; }
+
+    /// <summary>The most live bytes after a batch since this node became the primary.</summary>
+    public long PeakBytes { get; private set; }
+
+    /// <summary>The limits of the store that are reached.</summary>
+    public PrimaryProblems Problems
+    {
+        get
+        {
+            StoreUsage usage = Usage;
+            PrimaryProblems growth = usage.GrowthRefusal switch
+            {
+                WriteRefusal.QuotaReached => PrimaryProblems.QuotaReached,
+                WriteRefusal.DiskLow => PrimaryProblems.DiskLow,
+                _ => PrimaryProblems.None,
+            };
+            bool areRecordsFull = usage.Idempotency.IsFull || usage.ShortIdempotency.IsFull;
+            return areRecordsFull ? growth | PrimaryProblems.IdempotencyFull : growth;
+        }
+    }
+
+    private StoreUsage Usage
+    {
+        get
+        {
+            StoreState state = context.State;
+            long maxShortBytes = context.Settings.ShortIdempotencyMaxBytes;
+            var idempotency = new IdempotencyUsage(
+                IsFull: state.Idempotency.Count >= MaxIdempotencyRecords,
+                state.Idempotency.ExpiredThrough
+            );
+            var shortIdempotency = new IdempotencyUsage(
+                IsFull: state.ShortIdempotencySize >= maxShortBytes,
+                state.ShortIdempotency.ExpiredThrough
+            );
+
+            return new StoreUsage(GrowthRefusal, idempotency, shortIdempotency);
+        }
+    }
+
+    private WriteRefusal GrowthRefusal
+    {
+        get
+        {
+            long quota = context.ClusterSettings.DataMaxBytes;
+            if (quota > 0 && context.State.LiveBytes >= quota)
+            {
+                return WriteRefusal.QuotaReached;
+            }
+
+            return context.IsDiskLow || otherMaster.IsDiskLow ? WriteRefusal.DiskLow : WriteRefusal.None;
+        }
+    }
+
+    /// <summary>Loads <see cref="EventFlags"/>. Call it when the batches of earlier primaries are applied.</summary>
+    public async ValueTask StartAsync()
+    {
+        // Avoid the await if the entry is in memory. If this primary becomes ready only after a wait, its data counts
+        // as fresh only from its next poll.
+        if (!context.Store.TryRead(SystemKeys.EventFlags, out Entry? eventFlags))
+        {
+            eventFlags = await context.Store.ReadAsync(SystemKeys.EventFlags);
+        }
+
+        EventFlags = eventFlags is null ? KeyEventMask.None : (KeyEventMask)SystemKeys.ReadSequence(eventFlags);
+    }
+
+    /// <summary>Takes over the flags and the figures of a batch that is applied.</summary>
+    public void OnCommitted(KeySpace keys)
+    {
+        EventFlags = keys.EventFlags;
+        PeakBytes = Math.Max(PeakBytes, context.State.LiveBytes);
+        ExpiredKeys += keys.ExpiredKeys.Count;
+        context.Instruments.EntriesExpired(keys.ExpiredKeys.Count);
+    }
+
+    /// <summary>
+    /// Sets the <see cref="WaitingWrite.Evaluation"/> of the writes that fit into one batch. Returns null if this node
+    /// may not order a batch.
+    /// </summary>
+    public async ValueTask<EvaluatedBatch?> EvaluateAsync(List<WaitingWrite> writes, Func<bool> mayEvaluateLonger)
+    {
+        (Dictionary<string, KeyState> states, int fittingCount) = await BatchPlanner.ReadAsync(
+            context.Store,
+            writes,
+            context.UtcNow
+        );
+
+        // The role or the view may have changed while BatchPlanner waited for the disk.
+        if (!primary.CanAcknowledgeWrites)
+        {
+            return null;
+        }
+
+        long beganAt = context.Timestamp;
+        MasterView view = primary.View;
+        LogPosition logEnd = log.Last;
+        StoreUsage usage = Usage;
+        List<WaitingWrite> fitting = writes[..fittingCount];
+        List<WaitingWrite> commands = fitting.FindAll(static write => write.Request is CommandRequest);
+
+        // Another thread must not use the node's random number generator.
+        bool isLarge = writes[0].IsLarge;
+        bool needsCommandThread = isLarge || commands.Exists(write => BatchPlanner.NeedsCommandThread(write, states));
+        Random random = needsCommandThread ? new Random(context.Random.Next()) : context.Random;
+        var keys = new KeySpace(states, context.UtcNow, context.Time, random)
+        {
+            FirstPosition = new LogPosition(view.Epoch, logEnd.Sequence + 1),
+            Timeline = view.Timeline,
+            GrowthRefusal = usage.GrowthRefusal,
+            IsBacklogFull = broker.IsFull(),
+            EventFlags = EventFlags,
+            Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
+            AreLongRepliesLarge = !isLarge && context.Settings.LargeLimits is not null,
+        };
+        var builder = new BatchBuilder(keys, logEnd, usage);
+
+        // All writes of a batch are concurrent, so the commands may come last.
+        foreach (WaitingWrite write in fitting.Where(static write => write.Request is Transaction))
+        {
+            write.Evaluation = builder.Evaluate(write);
+        }
+
+        if (needsCommandThread)
+        {
+            await PipelineEvaluator.RunOnAsync(
+                context.Services.CommandThread,
+                context,
+                keys,
+                evaluator => builder.Evaluate(commands, evaluator),
+                handover.RunAsync,
+                mayEvaluateLonger
+            );
+        }
+        else
+        {
+            builder.Evaluate(commands, new PipelineEvaluator(keys, context, hasTimeLimit: false));
+        }
+
+        return new EvaluatedBatch(
+            view,
+            logEnd,
+            builder.ToBatch(),
+            keys,
+            context.TimeSince(beganAt),
+            needsCommandThread
+        );
+    }
+}
+
+/// <summary>The result of evaluating writes.</summary>
+/// <param name="View">The view in which they were evaluated.</param>
+/// <param name="LogEnd">The end of the log at that time.</param>
+/// <param name="Batch">The batch; null if they wrote nothing.</param>
+/// <param name="Keys">The key space that they have changed.</param>
+/// <param name="Time">The time of the evaluation, without the first read of the disk.</param>
+/// <param name="UsedCommandThread">True if the node's scheduler was free meanwhile.</param>
+internal sealed record EvaluatedBatch(
+    MasterView View,
+    LogPosition LogEnd,
+    Batch? Batch,
+    KeySpace Keys,
+    TimeSpan Time,
+    bool UsedCommandThread
+);

@@ -1,0 +1,238 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Cluster.Replication.Primary.Evaluation;
+
+/// <summary>
+/// Passes the commands of one batch or one query to the command engine, until their time or their bytes are used up.
+/// One thread at a time.
+/// </summary>
+/// <param name="keys">The key space that the commands read and change.</param>
+/// <param name="context">The node's services. Only the thread-safe ones are used.</param>
+/// <param name="hasTimeLimit">False if all commands are known to be quick.</param>
+/// <param name="mayEvaluateLonger">For a batch: returns true while no other request waits for it. Thread-safe.</param>
+internal sealed class PipelineEvaluator(
+    KeySpace keys,
+    NodeContext context,
+    bool hasTimeLimit,
+    Func<bool>? mayEvaluateLonger = null
+)
+{
+    private const int MaxUntimedWork = 32 * KeySpace.CheapWork; // takes about MaxTime
+
+    // The idempotency record of a write keeps all replies. So the queries behind it may reply only this much.
+    private const int MaxQueryReplyBytes = 4 << 10;
+
+    // No further command begins after this time, so that other requests get their share. The rest of a pipeline must
+    // be sent again and costs another fsync. So a batch that delays no other request gets more time.
+    private static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan MaxExtendedTime = TimeSpan.FromMilliseconds(40);
+
+    private static readonly TimeSpan FailedTaskDelay = TimeSpan.FromMinutes(1);
+
+    private readonly long _beganAt = context.Timestamp;
+    private long _replyBytes;
+    private KeyReporter? _reporter; // null until a request needs reports
+
+    /// <summary>True if no further command may begin.</summary>
+    public bool IsFull => keys.UsedBytes + _replyBytes >= Command.MaxBytes || IsTimeUp;
+
+    private bool IsTimeUp => hasTimeLimit ? context.TimeSince(_beganAt) >= TimeLimit : keys.Work >= MaxUntimedWork;
+
+    private TimeSpan TimeLimit => mayEvaluateLonger?.Invoke() == true ? MaxExtendedTime : MaxTime;
+
+    private ICommandEngine Engine => context.Services.Commands!;
+
+    /// <summary>Runs an evaluation on a snapshot of the store. Without a thread, the caller runs it.</summary>
+    public static async Task RunOnAsync(
+        ICommandThread? thread,
+        NodeContext context,
+        KeySpace keys,
+        Action<PipelineEvaluator> evaluate,
+        Func<Task>? handOver = null,
+        Func<bool>? mayEvaluateLonger = null
+    )
+    {
+        using IKeyReader snapshot = context.Store.OpenSnapshot();
+        keys.Store = snapshot;
+        if (thread is null)
+        {
+            Run();
+        }
+        else
+        {
+            await thread.RunAsync(Run, keys.Clock, handOver);
+        }
+
+        void Run() => evaluate(new PipelineEvaluator(keys, context, hasTimeLimit: true, mayEvaluateLonger));
+    }
+
+    /// <summary>
+    /// Evaluates the first command, and further ones until <see cref="IsFull"/>. The results have no versions yet.
+    /// </summary>
+    public PipelineResult[] Evaluate(CommandRequest request)
+    {
+        if (request.NeedsKeyReports)
+        {
+            _reporter ??= new KeyReporter(keys);
+        }
+
+        var results = new List<PipelineResult>(request.Pipelines.Length);
+        foreach (Command[] pipeline in request.Pipelines)
+        {
+            results.Add(Evaluate(pipeline, request));
+            if (IsFull)
+            {
+                break;
+            }
+        }
+
+        return [.. results];
+    }
+
+    /// <summary>
+    /// Returns the results with the present versions of their keys. A request with <see cref="Attempt.Fence"/> can have
+    /// fewer pipelines than the replayed results.
+    /// </summary>
+    public PipelineResult[] WithVersions(CommandRequest request, PipelineResult[] results) =>
+        [.. request.Pipelines.Zip(results, WithVersions)];
+
+    private PipelineResult WithVersions(Command[] pipeline, PipelineResult result)
+    {
+        var versions = new List<KeyVersion>(pipeline.Length);
+        for (int i = 0; i < Math.Min(pipeline.Length, result.Results.Length); i++)
+        {
+            AddVersions(pipeline[i].AllKeys, versions);
+            AddVersions(result.Results[i].OtherKeys, versions);
+        }
+
+        if (versions.Count <= Command.MaxKeys)
+        {
+            return result with
+            {
+                Versions = [.. versions],
+                Report = _reporter?.ReportOf(pipeline, result.Results.Length),
+            };
+        }
+
+        CommandResult[] results = [.. result.Results.Select(static command => command with { OtherKeys = null })];
+        return result with { Results = results, HasManyKeys = true };
+    }
+
+    private void AddVersions(ReadOnlySpan<string> names, List<KeyVersion> versions)
+    {
+        foreach (string key in names)
+        {
+            versions.Add(new KeyVersion(key, keys.StoredVersionOf(key)));
+        }
+    }
+
+    private PipelineResult Evaluate(Command[] pipeline, CommandRequest request)
+    {
+        int messagesBefore = keys.Messages.Count;
+        int queryReplyBytes = 0;
+        var results = new List<CommandResult>(pipeline.Length);
+        foreach (Command command in pipeline)
+        {
+            bool hasRoom = results.Count == 0 || !IsFull || MayFollowInFullBatch(pipeline[results.Count - 1], command);
+            if (!hasRoom || (command.IsPublish && keys.IsBacklogFull))
+            {
+                break;
+            }
+
+            // A costly read must not hold up a batch. It ends its pipeline, so that no later write overtakes it.
+            bool isQueryInBatch = keys.QueryTimeLimit is null && command.IsQuery;
+            if (keys.QueryTimeLimit is null)
+            {
+                keys.MaxWork = isQueryInBatch ? keys.Work + KeySpace.CheapWork : long.MaxValue;
+            }
+
+            CommandResult result = Execute(command, request.MaxBytes);
+            _reporter?.OnExecuted(pipeline, results.Count, request.NeedsKeyReports);
+            queryReplyBytes += isQueryInBatch ? result.Reply?.Length ?? 0 : 0;
+            if (result.Status == CommandStatus.TooCostly || queryReplyBytes > MaxQueryReplyBytes)
+            {
+                break;
+            }
+
+            results.Add(result);
+            _replyBytes += result.Reply!.Length;
+            if (result.IsOverLimit)
+            {
+                break;
+            }
+        }
+
+        bool hasPublished = keys.Messages.Count > messagesBefore;
+        return new PipelineResult([.. results], Versions: [], hasPublished ? keys.FirstPosition : null);
+    }
+
+    // Light commands on one key give one entry, however many they are. If they were split, each SETBIT of a pipeline
+    // could write a long string again, in a batch of its own.
+    private bool MayFollowInFullBatch(Command previous, Command next) =>
+        previous is { Cost: CostClass.Light, AllKeys: [string key] }
+        && next is { Cost: CostClass.Light, AllKeys: [string nextKey] }
+        && key == nextKey
+        && _replyBytes < Write.LargeWriteBytes
+        && !IsTimeUp;
+
+    private CommandResult Execute(Command command, long maxValueBytes)
+    {
+        int messageIndex = keys.Messages.Count;
+        keys.BeginCommand(maxValueBytes);
+        bool isScript = command.Cost == CostClass.Script;
+        keys.ChangedKeys = isScript || _reporter is not null ? [] : null;
+        CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
+        return result with
+        {
+            MessageIndex = command.IsPublish && result.Status == CommandStatus.Ok ? messageIndex : null,
+            Time = hasTimeLimit ? keys.Clock.Read() : default,
+            OtherKeys = isScript ? OtherKeysOf(command) : null,
+            IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
+        };
+    }
+
+    private string[] OtherKeysOf(Command script) =>
+        keys.ChangedKeys!.Count == 0 ? [] : [.. keys.ChangedKeys.Except(script.AllKeys)];
+
+    private CommandResult Resume(ResumeTask command)
+    {
+        // A task bounds its own steps. A limit could stop it for good, because an operator can lower the limit for
+        // values.
+        keys.MaxValueBytes = int.MaxValue;
+        string key = SystemKeys.OfTask(command.Kind, command.Id);
+        if (keys.StateOf(key, needsValue: true).Value is not { } state)
+        {
+            return new CommandResult(CommandStatus.Ok, Reply: []);
+        }
+
+        var task = new DeferredTask(command.Kind, command.Id, state);
+        keys.SetSavepoint();
+        try
+        {
+            keys.DeleteExisting(key);
+            if (Engine.Resume(task, keys, context.Log) is { } next)
+            {
+                keys.Defer(task with { State = next });
+            }
+
+            keys.ReleaseSavepoint();
+            if (task.Kind == TaskKind.RequeuePop)
+            {
+                context.Instruments.PopRequeued();
+            }
+
+            return new CommandResult(CommandStatus.Ok, Reply: []);
+        }
+        catch (Exception exception) when (exception is not (StoreFailedException or ObjectDisposedException))
+        {
+            keys.RollBack();
+            keys.Defer(task, FailedTaskDelay);
+            context.Log.TaskFailed(ExceptionText.TraceOf(exception));
+            return new CommandResult(CommandStatus.Error, Reply: []);
+        }
+    }
+}

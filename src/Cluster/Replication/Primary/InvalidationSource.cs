@@ -1,0 +1,133 @@
+using Diststore.Cluster.Caching;
+using Diststore.Cluster.Replication.Primary.Reads;
+using Diststore.Cluster.Replication.Primary.Replica;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Cluster.Replication.Primary;
+
+/// <summary>
+/// Serves invalidations to the nodes that poll this primary. With each poll, a node also reports whether it holds
+/// local-only entries. Node scheduler only.
+/// </summary>
+internal sealed class InvalidationSource(
+    NodeContext context,
+    PrimaryState primary,
+    LogTail log,
+    PrimaryVerifier verifier,
+    RecentChanges changes,
+    ReadSourceTracker readSource,
+    LocalOnlyEntries localEntries
+)
+{
+    // Recent changes are in memory (RecentChanges). For a node that needs older changes, a poll reads at most
+    // this many bytes from the store. If that is not enough, the node is told to clear its local cache.
+    private const int MaxReadBytes = 64 << 10;
+
+    // Each view gets a new directory, because nodes may have sent newer reports to another primary between two views.
+    private LocalEntriesDirectory _directory = CreateDirectory(context);
+
+    public void Enter() => _directory = CreateDirectory(context);
+
+    /// <summary>
+    /// Returns the nodes that may hold local-only entries; <see langword="null"/> if there are too many to list.
+    /// </summary>
+    /// <remarks>
+    /// For this node itself, it creates a report that is never sent, and so needs no timestamp. If the report says
+    /// "none", <see cref="LocalOnlyEntries"/> then knows that readers may skip this node.
+    /// </remarks>
+    public string[]? GetLocalHolders() =>
+        _directory.GetPossibleHolders(
+            context.Transport.Members,
+            context.Name,
+            localEntries.CreateReport(timestamp: default).HasAny
+        );
+
+    /// <summary>
+    /// Answers a poll: records the node's report, and returns the changes since the node's last poll.
+    /// </summary>
+    public async Task<Reply<InvalidationReply>> HandleAsync(InvalidationRequest request)
+    {
+        OnReport(request.LocalEntries);
+        Reply<InvalidationReply> reply = await ReadChangesAsync(request);
+
+        // The report is recorded again, because a new view with a new, empty directory may have begun during the read.
+        // If the directory is still the same, it ignores the repeated report.
+        OnReport(request.LocalEntries);
+        return reply.IsRefused ? reply : reply.Value with { Timestamp = _directory.Now };
+    }
+
+    private async Task<Reply<InvalidationReply>> ReadChangesAsync(InvalidationRequest request)
+    {
+        if (!IsForThisView())
+        {
+            return primary.NotPrimary;
+        }
+
+        // The node adds the age in the reply to the age of its local cache. So the reply may be at most a third of the
+        // staleness bound old. IsForThisView is checked again, because the view may change during the await.
+        bool isCurrent = await verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3);
+        if (!isCurrent || !IsForThisView())
+        {
+            return primary.NotPrimary;
+        }
+
+        LogPosition? since = FindStart(request);
+        InvalidationPage page = changes.PageAfter(since, readSource.Current.Age(context.Time));
+
+        // The changes in memory do not reach back far enough. Read the older changes from the store, so that the node
+        // need not clear its local cache.
+        if (page.RequiresReset && since is { } start)
+        {
+            ChangePage stored = await context.Store.ReadChangesAsync(start.Sequence, MaxReadBytes);
+            if (stored.IsComplete && start.Sequence >= stored.CompactedThrough)
+            {
+                IEnumerable<Entry> entries = stored.Entries.Where(static entry => !SystemKeys.IsSystem(entry.Key));
+                page = page with
+                {
+                    Changes = [.. entries.Select(static entry => new ChangedKey(entry.Key, entry.Version))],
+                    Through = stored.Applied,
+                    RequiresReset = false,
+                };
+            }
+        }
+
+        return primary.HasEnded
+            ? primary.NotPrimary
+            : new InvalidationReply(primary.View, page, PrimaryClock: context.UtcNow);
+
+        // IsMaster marks a poll of the secondary, which applies its log up to the position in the reply. That is safe
+        // only if both masters are in the same view. Other nodes may poll from any view.
+        bool IsForThisView() => !request.IsMaster || request.Epoch == primary.View.Epoch;
+    }
+
+    // Returns the position after which the node needs changes, or null if request.Since is not in this primary's log.
+    private LogPosition? FindStart(InvalidationRequest request)
+    {
+        LogPosition end = changes.End;
+        if (request.IsMaster)
+        {
+            return end; // the secondary needs only the committed position
+        }
+
+        if (request.Timeline != primary.View.Timeline || request.Since is not { } since)
+        {
+            return null;
+        }
+
+        return log.Epochs.Contains(since, end) ? since : null;
+    }
+
+    private void OnReport(LocalEntriesReport? report)
+    {
+        if (report is not null)
+        {
+            _directory.OnReport(report);
+        }
+    }
+
+    private static LocalEntriesDirectory CreateDirectory(NodeContext context) =>
+        new(context.Random.NextInt64(1, long.MaxValue), context.Time, context.Settings.MaxLocalOnlyStaleness);
+}

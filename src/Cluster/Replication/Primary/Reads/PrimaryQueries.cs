@@ -1,0 +1,189 @@
+using Diststore.Cluster.Replication.Primary.Cleanup;
+using Diststore.Cluster.Replication.Primary.Evaluation;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Writes;
+using Diststore.Core.Storage;
+
+namespace Diststore.Cluster.Replication.Primary.Reads;
+
+/// <summary>
+/// Evaluates the commands that cannot write: outside the write queue, under the read lease, on one state of the store.
+/// Node scheduler only.
+/// </summary>
+/// <remarks>
+/// A cheap query whose entries are in memory is answered at once. The others get 5 ms on the <em>quick</em> thread, and
+/// then begin again on the <em>slow</em> thread. So a cheap query never waits for a costly one.
+/// </remarks>
+internal sealed class PrimaryQueries(
+    NodeContext context,
+    PrimaryState primary,
+    PrimaryVerifier verifier,
+    ExpirySweep expiry
+)
+{
+    // The limits for the queries that wait at one level, and for the bytes of all queries above Write.LargeWriteBytes.
+    // Further queries are refused.
+    private const int MaxWaiting = 2048;
+    private const int MaxLargeRequestBytes = 64 << 20;
+
+    // Limits the work of a request that is answered at once, for all its pipelines together.
+    private const int MaxWorkInMemory = 8 * KeySpace.CheapWork;
+
+    private static readonly Refusal Busy = Refusal.Busy("too many slow reads are waiting; try again");
+
+    // The quick thread gets several queries at once, so that it need not wait for the node's scheduler between them.
+    private readonly Level _quick = new(context, TimeSpan.FromMilliseconds(5), maxConcurrent: 16);
+    private readonly Level _slow = new(context, CommandLimits.Normal.Time, maxConcurrent: 1);
+
+    // Large commands have a thread of their own, because they would hold up all slow reads.
+    private readonly Level? _largeLevel = context.Settings.LargeLimits is { } limits
+        ? new(context, limits.Time, maxConcurrent: 1)
+        : null;
+
+    private long _largeRequestBytes;
+
+    private TimeSpan MaxTime => 2.75 * context.Settings.ReplyTimeout;
+
+    /// <summary>Returns the results of the first pipelines.</summary>
+    public async Task<Reply<PipelineResult[]>> RunAsync(CommandRequest request)
+    {
+        if (request.IsLarge && _largeLevel is null)
+        {
+            return new Refusal(RefusalCode.TooLarge, RefusalText.LargeIsOff);
+        }
+
+        // A round that meets expired keys writes their tombstones, and the query runs again. All rounds use the time of
+        // the first one. Otherwise each round could find further keys that have just expired.
+        DateTimeOffset? now = null;
+        for (int round = 0; round < PrimaryReads.MaxFetchRounds; round++)
+        {
+            if (!await verifier.VerifyForReadAsync())
+            {
+                return primary.NotPrimary;
+            }
+
+            Evaluation? evaluation = request.IsLarge
+                ? await _largeLevel!.Queue.RunAsync(() => EvaluateAsync(_largeLevel, request, now), static () => null)
+                : EvaluateInMemory(request, now) ?? await EvaluateInTimeAsync(request, now);
+
+            // After the end of the role, a sync may have overwritten the store during the evaluation.
+            if (primary.HasEnded)
+            {
+                return primary.NotPrimary;
+            }
+
+            if (evaluation is null)
+            {
+                return request.IsLarge ? Refusal.Busy(RefusalText.LargeMustWait) : Busy;
+            }
+
+            if (evaluation.Keys.ExpiredKeys is [])
+            {
+                return evaluation.Results;
+            }
+
+            now = evaluation.Keys.Now;
+            await expiry.ExpireAsync(evaluation.Keys.ExpiredKeys.Take(Command.MaxKeys));
+        }
+
+        return new Refusal(RefusalCode.ExpiryPending, RefusalText.ExpiryPending);
+    }
+
+    private bool IsSlow(CommandRequest request) => request.ExpectedCost > _quick.Time;
+
+    private Evaluation? EvaluateInMemory(CommandRequest request, DateTimeOffset? now)
+    {
+        if (IsSlow(request))
+        {
+            return null;
+        }
+
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, context.Random)
+        {
+            Store = new MemoryReader(context.Store),
+            Timeline = primary.View.Timeline,
+            QueryTimeLimit = _quick.Time,
+            MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
+        };
+        var evaluator = new PipelineEvaluator(keys, context, hasTimeLimit: false);
+        PipelineResult[] results = evaluator.Evaluate(request);
+        bool isComplete = results.Sum(static pipeline => pipeline.Results.Length) == request.Commands.Count();
+        return isComplete ? new Evaluation(keys, evaluator.WithVersions(request, results)) : null;
+    }
+
+    // Gives up and returns null before the caller's timeout. Otherwise the caller would report this primary as failed.
+    private async Task<Evaluation?> EvaluateInTimeAsync(CommandRequest request, DateTimeOffset? now)
+    {
+        try
+        {
+            return await EvaluateOnThreadsAsync(request, now).WaitAsync(MaxTime, context.Time);
+        }
+        catch (TimeoutException)
+        {
+            return null;
+        }
+    }
+
+    // Returns null if the query is refused.
+    private async Task<Evaluation?> EvaluateOnThreadsAsync(CommandRequest request, DateTimeOffset? now)
+    {
+        int largeBytes = request.SizeBytes > Write.LargeWriteBytes ? request.SizeBytes : 0;
+        if (largeBytes > 0 && _largeRequestBytes >= MaxLargeRequestBytes)
+        {
+            return null;
+        }
+
+        _largeRequestBytes += largeBytes;
+        try
+        {
+            if (IsSlow(request))
+            {
+                return await EvaluateOnAsync(_slow);
+            }
+
+            // Other clients wait for a coalesced request, so its sender repeats each costly pipeline alone.
+            Evaluation? evaluation = await EvaluateOnAsync(_quick);
+            bool isCoalesced = request.ExpectedCost == TimeSpan.Zero;
+            bool isTooCostly = evaluation?.Results is [{ Results: [] }];
+            return isTooCostly && !isCoalesced ? await EvaluateOnAsync(_slow) : evaluation;
+        }
+        finally
+        {
+            _largeRequestBytes -= largeBytes;
+        }
+
+        Task<Evaluation?> EvaluateOnAsync(Level level) =>
+            level.Queue.RunAsync(() => EvaluateAsync(level, request, now), static () => null);
+    }
+
+    private async Task<Evaluation?> EvaluateAsync(Level level, CommandRequest request, DateTimeOffset? now)
+    {
+        // Another thread must not use the node's random number generator.
+        var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
+        {
+            Timeline = primary.View.Timeline,
+            QueryTimeLimit = level.Time,
+            Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
+        };
+        PipelineResult[] results = [];
+        await PipelineEvaluator.RunOnAsync(level.Thread, context, keys, evaluator =>
+            results = evaluator.WithVersions(request, evaluator.Evaluate(request))
+        );
+        return new Evaluation(keys, results);
+    }
+
+    private sealed record Evaluation(KeySpace Keys, PipelineResult[] Results);
+
+    private sealed class Level(NodeContext context, TimeSpan time, int maxConcurrent)
+    {
+        public TimeSpan Time => time;
+
+        public ICommandThread? Thread { get; } = context.Services.NewQueryThread?.Invoke();
+
+        public ConcurrencyLimiter Queue { get; } =
+            new(maxConcurrent, MaxWaiting, context.Settings.ReplyTimeout, context.Time);
+    }
+}

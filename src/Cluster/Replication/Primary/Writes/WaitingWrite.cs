@@ -1,0 +1,168 @@
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Cluster.Replication.Primary.Writes;
+
+/// <summary>A write that waits at the primary, and the task for its reply.</summary>
+/// <param name="request">The write.</param>
+/// <param name="instruments">The metrics in which the outcome is counted; null for the primary's own work.</param>
+internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instruments = null)
+{
+    // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
+    private readonly TaskCompletionSource<WriteReply> _reply = new();
+
+    public WriteRequest Request => request;
+
+    /// <summary>The time that the evaluation will probably take, if that is long; otherwise zero.</summary>
+    public TimeSpan ExpectedTime { get; set; } = (request as CommandRequest)?.ExpectedCost ?? TimeSpan.Zero;
+
+    /// <summary>True if the write will probably take long to evaluate.</summary>
+    public bool IsSlow => ExpectedTime > TimeSpan.Zero;
+
+    /// <summary>True for a large command, which runs alone and never enters the <see cref="WriteQueue"/>.</summary>
+    public bool IsLarge => request is CommandRequest { IsLarge: true };
+
+    /// <inheritdoc cref="CommandRequest.ReservationId"/>
+    public Guid? ReservationId => (request as CommandRequest)?.ReservationId;
+
+    public Task<WriteReply> Reply => _reply.Task;
+
+    /// <summary>True if its deletes are evictions.</summary>
+    public bool IsEviction { get; init; }
+
+    /// <summary>The trace that the write belongs to; <see langword="null"/> if the write is not traced.</summary>
+    public WriteTrace? Trace { get; init; }
+
+    /// <summary>The timestamp at which the write arrived; null if the primary itself has created the write.</summary>
+    public long? ArrivedAt { get; init; }
+
+    /// <summary>Cancelled when the deadline of the write has passed, or its client has gone.</summary>
+    public CancellationToken Cancellation { get; init; }
+
+    /// <summary>The outcome, which is sent once the batch is committed.</summary>
+    public WriteEvaluation? Evaluation { get; set; }
+
+    /// <summary>The size of the write, which counts against the limits of <see cref="WriteQueue"/>.</summary>
+    public int SizeBytes { get; } = request.SizeBytes;
+
+    /// <summary>
+    /// The system key of the write's idempotency record; <see langword="null"/> if the write has no
+    /// idempotency token.
+    /// </summary>
+    public string? RecordKey => request.IdempotencyToken is null ? null : Keys[^1];
+
+    /// <summary>The keys that are read before the write is evaluated.</summary>
+    public List<string> Keys { get; } = KeysOf(request);
+
+    /// <summary>Notes that no process has subscribers, so the sender need not wait for published messages.</summary>
+    public void ClearPendingMessages()
+    {
+        foreach (ref PipelineResult pipeline in Evaluation!.Pipelines.AsSpan())
+        {
+            pipeline = pipeline with { PublishedAt = null };
+        }
+    }
+
+    /// <summary>Replies with the evaluated outcome, unless a reply was sent.</summary>
+    public void AnswerAsEvaluated(MasterView view, CommittedPosition committed)
+    {
+        WriteEvaluation evaluation = Evaluation!;
+        var result = new WriteResult(
+            evaluation.Status,
+            evaluation.IsSuccess ? evaluation.Version : default,
+            Node: "",
+            evaluation.Detail,
+            view.Timeline,
+            evaluation.Results,
+            evaluation.Failed,
+            evaluation.IsReplay,
+            evaluation.Pipelines,
+            committed,
+            view.Primary.IncarnationId
+        );
+        Answer(new WriteReply(result));
+    }
+
+    /// <summary>Refuses a write that is not in the log, because a large command runs.</summary>
+    public Task<WriteReply> RefuseForLargeCommand(MasterView view)
+    {
+        WriteReply busy = WriteReply.Failed(WriteOutcome.Busy, view, RefusalText.LargeWriteRuns);
+        Answer(busy with { Result = busy.Result with { IsBehindLargeWrite = true } });
+        return Reply;
+    }
+
+    /// <summary>
+    /// Replies with <paramref name="outcome"/>, unless a reply was sent. A write that is in the log already may still
+    /// be committed, so its reply is <see cref="WriteOutcome.Unknown"/> instead.
+    /// </summary>
+    public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
+    {
+        bool isInLog = Evaluation is { Wrote: true };
+        Answer(WriteReply.Failed(isInLog ? WriteOutcome.Unknown : outcome, view, detail));
+        return Reply;
+    }
+
+    // The key of the idempotency record comes last. A large command reads its keys on demand, because a million keys
+    // would hold up the node's scheduler.
+    private static List<string> KeysOf(WriteRequest request)
+    {
+        List<string> keys = request is CommandRequest { IsLarge: true } ? [] : request.ListKeys();
+        if (request.IdempotencyToken is { } token)
+        {
+            keys.Add(token.IsShortLived ? SystemKeys.ShortIdempotencyRecord(token.Key) : token.Key);
+        }
+
+        return keys;
+    }
+
+    private void Answer(WriteReply reply)
+    {
+        if (_reply.TrySetResult(reply))
+        {
+            instruments?.WriteAnswered(reply.Outcome);
+        }
+    }
+}
+
+/// <summary>The outcome of evaluating a write.</summary>
+/// <param name="Status">The outcome.</param>
+/// <param name="Version">
+/// The version of the write's last entry. For a transaction that changes nothing, the end of the log.
+/// </param>
+/// <param name="Wrote">
+/// True if the write added entries to the log. These entries may be committed even if the write is never acknowledged.
+/// </param>
+/// <param name="Results">The outcome of each operation; null for a single write that returns no number.</param>
+/// <param name="Failed">The indexes of the conditions that do not hold.</param>
+/// <param name="Detail">A text for the caller.</param>
+/// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
+/// <param name="Pipelines">The results of a <see cref="CommandRequest"/>, if it is acknowledged.</param>
+internal sealed record WriteEvaluation(
+    WriteOutcome Status,
+    LogPosition Version = default,
+    bool Wrote = false,
+    OperationResult[]? Results = null,
+    int[]? Failed = null,
+    string? Detail = null,
+    bool IsReplay = false,
+    PipelineResult[]? Pipelines = null
+)
+{
+    /// <summary>True if a command needs a second attempt with higher limits.</summary>
+    public bool IsOverLimit =>
+        Array.Exists(Pipelines ?? [], static pipeline => pipeline.Results is [.., { IsOverLimit: true }]);
+
+    /// <summary>True if a transaction has not run, because a watched key has changed.</summary>
+    public bool IsAborted =>
+        Array.Exists(Pipelines ?? [], static pipeline =>
+            pipeline.Results.Any(static result => result.Status == CommandStatus.Aborted)
+        );
+
+    /// <summary>True if the write was carried out; false if it was refused or found no key.</summary>
+    public bool IsSuccess =>
+        Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
+}

@@ -1,0 +1,153 @@
+using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
+using Diststore.Cluster.Replication.ChangeFeed;
+using Diststore.Cluster.Replication.Primary.Reads;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
+using Diststore.Tests.Common;
+
+namespace Diststore.Core.Tests.Cluster.Replication;
+
+/// <summary>Many concurrent listings and watchers on the primary: their cost is limited, and writes continue.</summary>
+public sealed class CrowdTests : IAsyncLifetime
+{
+    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
+    private static readonly ChangesQuery FromTheStart = new(LogPosition.Zero, TimeSpan.Zero);
+    private static readonly TimeSpan SlotWait = new NodeSettings { Name = OneNode.Name }.ReplyTimeout / 2;
+
+    private readonly NodeScheduler _scheduler = new();
+    private readonly OneNode _transport = new();
+    private readonly FailingStore _store = new();
+    private readonly TestTime _time = new();
+    private Node _node = null!;
+
+    public async Task InitializeAsync()
+    {
+        _node = new NodeBuilder(_store, _transport) { Scheduler = _scheduler, Time = _time }.Build();
+        _node.Start();
+        Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("k", [1]))).Outcome);
+    }
+
+    public async Task DisposeAsync()
+    {
+        _store.Gate?.TrySetResult();
+        await _node.StopAsync();
+    }
+
+    [Fact]
+    public async Task Watchers_of_the_same_changes_share_one_read()
+    {
+        _store.CloseGate();
+        Task<Reply<ChangesResult>>[] asked =
+        [
+            .. Enumerable.Range(0, 200).Select(_ => _node.Api.Primary.ReadChangesAsync(FromTheStart)),
+        ];
+        await _store.UntilAtGateAsync(1, Deadline);
+        await DrainSchedulerAsync();
+        Assert.Equal(1, _store.AtGate);
+        _store.Gate!.SetResult();
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
+            Assert.Equal("k", reply.Value!.Entries.Single().Key)
+        );
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task Watchers_of_different_changes_take_turns_and_writes_continue()
+    {
+        const int Askers = 40;
+        for (int i = 0; i < Askers; i++)
+        {
+            await _node.WriteAsync(new Write($"k{i}", [1]));
+        }
+
+        long epoch = _node.KnownView!.Epoch;
+        _store.CloseGate();
+        Task<Reply<ChangesResult>>[] asked =
+        [
+            .. Enumerable
+                .Range(1, Askers)
+                .Select(i =>
+                    _node.Api.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))
+                ),
+        ];
+        await _store.UntilAtGateAsync(ChangeReader.MaxReads, Deadline);
+        await DrainSchedulerAsync();
+        Assert.Equal(ChangeReader.MaxReads, _store.AtGate);
+        Assert.Equal(
+            WriteOutcome.Created,
+            (await _node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome
+        );
+
+        // Requests without a slot in time report a busy primary, not a missing one.
+        Reply<ChangesResult>[] busy = await _time.FireUntilAsync(
+            SlotWait,
+            Task.WhenAll(asked.Skip(ChangeReader.MaxReads))
+        );
+        Assert.All(busy, static reply => Assert.Equal((RefusalCode.Busy, null), (reply.Refusal?.Code, reply.Value)));
+        var query = new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero);
+        Reply<ChangesResult> refused = await _time.FireUntilAsync(SlotWait, _node.ReadChangesAsync(query).AsTask());
+        Assert.Equal(RefusalCode.Busy, refused.Refusal?.Code);
+
+        _store.Gate!.SetResult();
+        Reply<ChangesResult>[] answered = await Task.WhenAll(asked.Take(ChangeReader.MaxReads)).WaitAsync(Deadline);
+        Assert.All(answered, static reply => Assert.NotEmpty(reply.Value!.Entries));
+        Assert.NotEmpty(
+            (await _node.Api.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero)))
+                .Value!
+                .Entries
+        );
+    }
+
+    [Fact]
+    public async Task Listings_beyond_the_limit_are_rejected_at_once_without_a_retry()
+    {
+        var query = new ListQuery("", null, 10);
+        _store.CloseGate();
+        Task<Reply<ListResult>>[] asked =
+        [
+            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.Api.Primary.ListAsync(query)),
+        ];
+        await _store.UntilAtGateAsync(PrimaryListings.MaxPages, Deadline);
+        Reply<ListResult> refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);
+        Assert.Equal((null, RefusalCode.Busy), (refused.Value, refused.Refusal?.Code));
+        Assert.Equal(PrimaryListings.MaxPages, _store.AtGate);
+
+        _store.Gate!.SetResult();
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static page =>
+            Assert.Equal("k", page!.Value!.Keys.Single().Key)
+        );
+        Assert.True((await _node.ListAsync(query)).Value is not null);
+    }
+
+    [Fact]
+    public async Task A_page_of_expired_keys_does_not_end_the_listing()
+    {
+        _store.SweepsNothing = true;
+        await _node.WriteAsync(new Write("p/a", [1], null, TimeSpan.FromSeconds(1)));
+        await _node.WriteAsync(new Write("p/b", [1]));
+        _time.Advance(TimeSpan.FromSeconds(2));
+
+        var keys = new List<string>();
+        string? after = null;
+        do
+        {
+            Reply<ListResult> page = await _node.ListAsync(new ListQuery("p/", after, 1));
+            Assert.True(page.Value is not null);
+            keys.AddRange(page.Value!.Keys.Select(static key => key.Key));
+            after = page.Value!.Next;
+        } while (after is not null);
+        Assert.Equal(["p/b"], keys);
+    }
+
+    // Everything that was queued on the node's scheduler before has run.
+    private async Task DrainSchedulerAsync()
+    {
+        for (int i = 0; i < 100; i++)
+        {
+            await Task.Factory.StartNew(static () => { }, CancellationToken.None, TaskCreationOptions.None, _scheduler);
+        }
+    }
+}
