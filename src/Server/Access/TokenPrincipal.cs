@@ -33,7 +33,8 @@ public sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(Identity
     /// </summary>
     public ReadOnlySpan<byte> Id => _id;
 
-    internal AccessToken Token => token;
+    /// <summary>The token as the cluster stores it: with its hash, and without its secret.</summary>
+    public AccessToken Token => token;
 
     /// <inheritdoc cref="AccessToken.Role"/>
     public TokenRole Role => token.Role;

@@ -44,7 +44,7 @@ public sealed class ClientAccount
     public long HeldBytes => Volatile.Read(ref _heldBytes);
 
     /// <summary>True if the budget no longer counts this account. Written under the lock of the budget.</summary>
-    internal bool HasEnded { get; set; }
+    public bool HasEnded { get; internal set; }
 
     /// <summary>The earlier <see cref="Transfer.BeganAt"/> of the two transfers.</summary>
     internal long TransferBeganAt => Math.Min(Receiving.BeganAt, Sending.BeganAt);

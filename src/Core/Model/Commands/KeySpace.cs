@@ -55,7 +55,8 @@ public sealed class KeySpace
     private int _eventBytes; // of Events
     private int _changedBeforeCommand; // entries
 
-    internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
+    /// <summary>Creates the keys of a batch, from the <paramref name="stored"/> states that were read ahead.</summary>
+    public KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, TimeProvider time, Random random)
     {
         Stored = stored;
         Now = now;
@@ -77,7 +78,7 @@ public sealed class KeySpace
     public CommandLimits Limits { get; internal init; } = CommandLimits.Normal;
 
     /// <summary>The maximum length of a string, in bytes.</summary>
-    public long MaxValueBytes { get; internal set; } = Command.MaxBytes;
+    public long MaxValueBytes { get; set; } = Command.MaxBytes;
 
     /// <summary>The maximum length of the reply to a script's call, in bytes.</summary>
     public long MaxCallReplyBytes => Math.Max(Limits.WrittenBytes, 2 * MaxValueBytes);
@@ -124,7 +125,7 @@ public sealed class KeySpace
     internal Dictionary<string, KeyState> Stored { get; }
 
     /// <summary>The <see cref="Work"/> above which the current command is too costly.</summary>
-    internal long MaxWork { get; set; } = long.MaxValue;
+    public long MaxWork { get; set; } = long.MaxValue;
 
     /// <summary>
     /// The time limit for each command of a query; null in a batch. If it is below that of <see cref="Limits"/>, a
