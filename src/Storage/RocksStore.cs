@@ -248,9 +248,8 @@ public sealed partial class RocksStore : IStore
     /// view. The new store's highest epoch is far above the backup's, so that no version is used twice. The old store
     /// stays in place until the new store is complete. The next start copies the old store's local-only entries into
     /// the new store. Root works with the permissions of the folder's owner, who also owns the new files.
+    /// <paramref name="file"/> is read twice, so it must be seekable.
     /// </summary>
-    /// <param name="file">The backup. The stream is read twice, so it must be seekable.</param>
-    /// <param name="options">The folder and the cluster.</param>
     /// <exception cref="StoreOpenException">The backup or the folder cannot be used. The old store stays.</exception>
     public static BackupInfo Restore(Stream file, RocksStoreOptions options)
     {
@@ -638,7 +637,5 @@ public sealed partial class RocksStore : IStore
     private static partial void LogExposed(ILogger logger, string path);
 }
 
-/// <summary>The store that a new cluster begins with.</summary>
-/// <param name="StoreId">The store's id.</param>
-/// <param name="State">The store's state. It has no view.</param>
+/// <summary>The store that a new cluster begins with. Its state has no view.</summary>
 public readonly record struct NewClusterStore(Guid StoreId, StoreState State);

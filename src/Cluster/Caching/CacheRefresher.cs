@@ -4,16 +4,10 @@ using Diststore.Core.Model.Reads;
 namespace Diststore.Cluster.Caching;
 
 /// <summary>
-/// Keeps hot keys in a local cache, by <em>refresh-ahead</em>: fetches the keys of the <see cref="RefreshQueue"/> before
-/// a client asks for them again.
+/// Keeps hot keys in a local cache, by <em>refresh-ahead</em>: fetches the keys of the <see cref="RefreshQueue"/>
+/// before a client asks for them again. <paramref name="fetchAndCache"/> must have a timeout. It may return results for
+/// only the first few keys, or for none.
 /// </summary>
-/// <param name="cache">The local cache.</param>
-/// <param name="time">The clock.</param>
-/// <param name="countNodes">Returns the number of nodes in the cluster.</param>
-/// <param name="fetchAndCache">
-/// Fetches keys, with a timeout, and offers the results to the cache. It may return results for only the first few
-/// keys, or for none.
-/// </param>
 internal sealed class CacheRefresher(
     LocalCache cache,
     TimeProvider time,

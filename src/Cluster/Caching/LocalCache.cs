@@ -27,10 +27,9 @@ internal sealed class LocalCache
     private volatile CacheState _state = CacheState.Empty; // written under _lock
     private volatile TaskCompletionSource? _nextLookup;
 
-    /// <summary>Creates an empty cache.</summary>
-    /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
-    /// <param name="timeToLive">How long an entry is served at most, apart from outages.</param>
-    /// <param name="time">The clock.</param>
+    /// <summary>
+    /// Creates an empty cache. It serves an entry for at most <paramref name="timeToLive"/>, apart from outages.
+    /// </summary>
     public LocalCache(long maxBytes, TimeSpan timeToLive, TimeProvider time)
     {
         _time = time;
@@ -93,13 +92,9 @@ internal sealed class LocalCache
     /// <summary>
     /// Applies a response of the upstream. Ignores the response if another response has advanced the cache since the
     /// request. Only a page that reaches the upstream's latest change (<see cref="InvalidationPage.IsComplete"/>) makes
-    /// the cache fresher.
+    /// the cache fresher. It is then current as of the time at which the request was <paramref name="sent"/>, minus the
+    /// age of the page.
     /// </summary>
-    /// <param name="stateAtRequest">The value of <see cref="CurrentState"/> when the request was sent.</param>
-    /// <param name="page">The changes.</param>
-    /// <param name="sent">
-    /// When the request was sent. The cache is then current as of that time, minus the page's age.
-    /// </param>
     public AdvanceResult Advance(CacheState stateAtRequest, InvalidationPage page, FreshnessTimestamp sent)
     {
         lock (_lock)
@@ -203,7 +198,7 @@ internal sealed class LocalCache
 
     /// <summary>
     /// Invalidates the keys of a page that this process is about to pass on to its clients. Such a page can be ahead of
-    /// the cache's own polls. Otherwise a client that hears of a change could then read the old value here, and keep it.
+    /// the cache's own polls. Otherwise a client that learns of a change could read the old value here, and keep it.
     /// </summary>
     public void OnAnnouncing(InvalidationPage page)
     {
@@ -238,13 +233,9 @@ internal sealed class LocalCache
 
     /// <summary>
     /// Invalidates the keys that an acknowledged request of this process has written. If this process knows a key's new
-    /// value, it caches that value.
+    /// value, it caches that value. <paramref name="elapsed"/> is the time since the request was sent, and is
+    /// subtracted from each time to live.
     /// </summary>
-    /// <param name="request">The request.</param>
-    /// <param name="result">The request's result.</param>
-    /// <param name="elapsed">
-    /// The time since the request was sent. This time is subtracted from each time to live.
-    /// </param>
     public void OnWritten(WriteRequest request, in WriteResult result, TimeSpan elapsed)
     {
         if (result is { Outcome: WriteOutcome.ConditionFailed, Committed: { } committed })

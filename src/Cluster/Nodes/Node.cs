@@ -62,17 +62,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly NodeFailure _failure = new(); // thread-safe
     private volatile string? _notReadyReason = "the node is starting";
 
-    /// <summary>Creates a node. <see cref="Start"/> starts it.</summary>
-    /// <param name="settings">The node's settings.</param>
-    /// <param name="store">The node's open store. The caller owns it.</param>
-    /// <param name="transport">Reaches the other nodes and the registry.</param>
-    /// <param name="scheduler">The node's own scheduler. It must run one task at a time.</param>
-    /// <param name="time">The clock.</param>
-    /// <param name="random">Creates ids. Node scheduler only.</param>
-    /// <param name="logger">The node's log.</param>
-    /// <param name="meters">Creates the node's meter. Without it the node records no metrics.</param>
-    /// <param name="events">Records the node's events; optional.</param>
-    /// <param name="services">The services of the host; optional.</param>
+    /// <summary>
+    /// Creates a node. <see cref="Start"/> starts it. The caller owns the open <paramref name="store"/>. The
+    /// <paramref name="scheduler"/> must run one task at a time, and only its tasks use <paramref name="random"/>.
+    /// </summary>
     public Node(
         NodeSettings settings,
         IStore store,

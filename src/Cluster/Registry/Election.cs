@@ -15,14 +15,9 @@ internal static class Election
     /// <summary>
     /// Creates the first view of a cluster. Returns <see langword="null"/> if several stores hold replicated entries:
     /// their logs cannot be compared, so an operator has to force an election. Also returns <see langword="null"/> if
-    /// no node is eligible, or if the only node with replicated entries is not eligible.
+    /// no node is eligible, or if the only node with replicated entries is not eligible. <paramref name="writer"/>
+    /// names the node that is about to write a key, if any. That node is ranked as if it had one more key.
     /// </summary>
-    /// <param name="nodes">The replies of the live nodes.</param>
-    /// <param name="writer">
-    /// The name of the node that is about to write a key, if any. That node is ranked as if it had one more key.
-    /// </param>
-    /// <param name="timeline">The random id of the new timeline.</param>
-    /// <param name="cluster">The cluster's identity.</param>
     public static ViewChange? CreateFirstView(
         IReadOnlyCollection<PingReply> nodes,
         string? writer,
@@ -74,13 +69,9 @@ internal static class Election
 
     /// <summary>
     /// Returns the member of the in-sync set with the longest log, even if that member is no longer eligible, because
-    /// it may have the only copy of a write.
+    /// it may have the only copy of a write. If logs are equal, it prefers a member whose clock agrees with the clocks
+    /// of <paramref name="all"/> nodes.
     /// </summary>
-    /// <param name="members">The replies of the members.</param>
-    /// <param name="all">
-    /// The replies of all nodes. If logs are equal, a member whose clock agrees with the clocks of these nodes is
-    /// preferred.
-    /// </param>
     public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
         members
             .OrderByDescending(static node => node.Last)
@@ -95,8 +86,6 @@ internal static class Election
     /// cluster refuse writes, so it is a candidate only if all others are low too. The same holds for a node that has
     /// no room for the primary's files.
     /// </summary>
-    /// <param name="nodes">The candidates.</param>
-    /// <param name="primary">The disk of the primary.</param>
     public static PingReply[] RankLearners(IEnumerable<PingReply> nodes, DiskReport primary)
     {
         PingReply[] ranked =

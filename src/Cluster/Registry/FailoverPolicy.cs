@@ -20,11 +20,10 @@ internal static class FailoverPolicy
     // After an outage of all masters: how long to wait for the stores that are still missing.
     private static readonly TimeSpan StoreWaitLimit = TimeSpan.FromSeconds(5);
 
-    /// <summary>Decides which view follows the stored one, if any.</summary>
-    /// <param name="view">The stored view.</param>
-    /// <param name="detector">The observations, including the latest round of pings.</param>
-    /// <param name="settings">The registry's settings.</param>
-    /// <param name="random">A random id that decides how many epochs are skipped after all masters were down.</param>
+    /// <summary>
+    /// Decides which view follows the stored one, if any. <paramref name="detector"/> includes the latest round of
+    /// pings. <paramref name="random"/> decides how many epochs are skipped after all masters were down.
+    /// </summary>
     public static FailoverDecision Decide(
         MasterView view,
         FailureDetector detector,
@@ -341,11 +340,10 @@ internal static class FailoverPolicy
     }
 }
 
-/// <summary>A view to store, with texts for operators.</summary>
-/// <param name="Next">The view.</param>
-/// <param name="Reason">The reason for the change.</param>
-/// <param name="LearnerReason">The reason for which its learner was chosen; null if it has no new learner.</param>
-/// <param name="HasEvent">False if the primary records the event instead, because it knows the details.</param>
+/// <summary>
+/// A view to store, with texts for operators. <paramref name="LearnerReason"/> is null if the view has no new learner.
+/// <paramref name="HasEvent"/> is false if the primary records the event instead, because it knows the details.
+/// </summary>
 internal sealed record ViewChange(MasterView Next, string Reason, string? LearnerReason = null, bool HasEvent = true);
 
 /// <summary>The result of <see cref="FailoverPolicy.Decide"/>.</summary>

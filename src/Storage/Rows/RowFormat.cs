@@ -171,10 +171,10 @@ internal static class RowFormat
         return valueRow[..VersionBytes].SequenceEqual(entryRow[..VersionBytes]);
     }
 
-    /// <summary>Hashes the content of a row that is not a tombstone.</summary>
-    /// <param name="key">The row's key.</param>
-    /// <param name="row">The entry row.</param>
-    /// <param name="separateValue">The value, if the value has a row of its own. Otherwise ignored.</param>
+    /// <summary>
+    /// Hashes the content of a row that is not a tombstone. <paramref name="separateValue"/> is used only if the value
+    /// has a row of its own.
+    /// </summary>
     public static long Hash(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row, ReadOnlySpan<byte> separateValue)
     {
         var reader = new RowReader(row);

@@ -481,10 +481,10 @@ internal sealed class StoreWriter(
     }
 }
 
-/// <summary>The change index row of an expired idempotency record.</summary>
-/// <param name="Sequence">The sequence of the record.</param>
-/// <param name="Key">The key of the record.</param>
-/// <param name="Row">The metadata of the record's own row, as far as the index row shows it.</param>
+/// <summary>
+/// The change index row of an expired idempotency record. <paramref name="Row"/> has the metadata of the record's own
+/// row, as far as the index row shows it.
+/// </summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key, ExistingRow Row)
 {

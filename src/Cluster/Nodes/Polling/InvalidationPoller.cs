@@ -45,8 +45,8 @@ internal sealed class InvalidationPoller(
     private SingleFlight<bool> SharedPoll => field ??= new(PollAsync);
 
     // The polls must meet two time limits. Cached entries may be MaxStaleness old. And each poll carries this node's
-    // report on whether it has local-only entries, which is valid for MaxLocalOnlyStaleness. That is never longer
-    // than MaxStaleness, so it decides.
+    // report on whether it has local-only entries, which is valid for MaxLocalOnlyStaleness. This second limit is
+    // never the longer one, so the period follows from it.
     private TimeSpan Period => context.Settings.MaxLocalOnlyStaleness / PollsPerTimeLimit;
 
     // A third of the staleness bound, but at least MinReplyTimeout and at most Settings.ReplyTimeout. The data's age

@@ -34,7 +34,7 @@ internal sealed class WhoHasResponder(
         ulong id = query.RequestId;
         string key = query.Key!;
 
-        // The age is null if this node has no replicated entry for the key. The comparison is then false.
+        // If this node has no replicated entry for the key, the age is null, and the comparison is false.
         TimeSpan? age = await localLookup.FindAgeAsync(key);
         if (age <= context.Settings.MaxStaleness)
         {

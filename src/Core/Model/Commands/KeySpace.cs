@@ -354,10 +354,8 @@ public sealed class KeySpace
 
     /// <summary>
     /// Emits a keyspace event after the batch is committed, if its class is turned on. It counts against no limit.
+    /// <paramref name="name"/> is a name such as <c>del</c>, and <paramref name="key"/> the stored key.
     /// </summary>
-    /// <param name="eventClass">The class.</param>
-    /// <param name="name">The name of the event, such as <c>del</c>.</param>
-    /// <param name="key">The stored key.</param>
     public void Notify(KeyEventMask eventClass, string name, string key)
     {
         KeyEventMask channels = EventFlags & KeyEventMask.Channels;
