@@ -6,6 +6,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
+using Diststore.Grains;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Microsoft.Extensions.DependencyInjection;
@@ -13,13 +14,17 @@ using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
-/// <summary>What an Orleans client outside of the silos may call.</summary>
+/// <summary>Tests which caller may call which grain method.</summary>
 [Trait("Category", "long")]
 public sealed class CallerFilterTests(ITestOutputHelper output)
 {
-    private const string Gateways = "nodes and gateways";
-    private const string Admins = "nodes, and gateways with the token of an admin";
-    private const string NodesOnly = "nodes";
+    private const string Gateways = "registry, node, gateway with token, gateway";
+    private const string Admins = "registry, node, gateway with token";
+    private const string NodesOnly = "registry, node";
+    private const string RegistryOnly = "registry";
+
+    private const string AdminToken = "Bearer admin";
+    private const string ProbeKey = "probe";
 
     // Each call of each grain, by who may make it. A new or moved call fails the test until it is listed.
     private static readonly (string Callers, Type Interface, string Calls)[] Rights =
@@ -35,7 +40,8 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         (NodesOnly, typeof(IPrimary), "GetInvalidations Poll FindInLog"),
         (NodesOnly, typeof(IReplica), "Replicate ReconcileLog ConfirmEpoch"),
         (NodesOnly, typeof(ISyncSource), "StartSync ReadPage ReadSyncChanges StartStream CheckStream"),
-        (NodesOnly, typeof(IPeer), "Ping Announce Fetch FetchLocal Scrub ReadVersions ReadQuarantinedIndex"),
+        (NodesOnly, typeof(IPeer), "Ping Fetch FetchLocal Scrub ReadVersions ReadQuarantinedIndex"),
+        (RegistryOnly, typeof(IPeer), "Announce"),
         (NodesOnly, typeof(INodeApiGrain), "ExchangeChunk"),
         (NodesOnly, typeof(IPeerGrain), "AddEvents ReadEvents"),
         (NodesOnly, typeof(IStatsGrain), "ReadStats Holds Confirm"),
@@ -46,20 +52,21 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
     [Fact]
     public async Task Each_call_is_open_to_exactly_the_listed_callers()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(output, 1);
-        string name = nodes.Nodes[0].Name;
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1, configure: static silo =>
+        {
+            silo.Services.AddSingleton<OperatorCheck>(static authorization => authorization == AdminToken);
+            silo.AddIncomingGrainCallFilter(StopProbeAsync);
+        });
+        await nodes.Nodes[0].WriteAsync(new Write("key", [1])); // activates the registry
         var found = new SortedSet<string>(StringComparer.Ordinal);
         foreach (Type type in typeof(INodeGrain).Assembly.GetExportedTypes().Where(IsGrain))
         {
-            IGrain grain = type.IsAssignableTo(typeof(IGrainWithIntegerKey))
-                ? nodes.Client.GetGrain(type, 0)
-                : nodes.Client.GetGrain(type, type == typeof(IRelayGrain) ? $"{name}>{name}" : name);
             foreach (MethodInfo call in type.GetInterfaces().Append(type).SelectMany(static each => each.GetMethods()))
             {
-                string callers = await FindCallersAsync(grain, call);
+                string callers = await FindCallersAsync(nodes, type, call);
                 if (type == typeof(IRelayGrain))
                 {
-                    Assert.Equal(NodesOnly, callers);
+                    Assert.Equal(call.Name == nameof(IPeer.AnnounceAsync) ? RegistryOnly : NodesOnly, callers);
                 }
                 else
                 {
@@ -226,12 +233,41 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
     // The common interface of nodes and relays names no grain of its own.
     private static bool IsGrain(Type type) => type.IsInterface && type != typeof(INodeApiGrain);
 
-    // Makes the call as a gateway without a token. Its empty arguments fail only after the filter.
-    private static async Task<string> FindCallersAsync(IGrain grain, MethodInfo call) =>
-        await Record.ExceptionAsync(() => (Task)call.Invoke(grain, new object?[call.GetParameters().Length])!) switch
+    // Runs after CallerFilter, and keeps a probe with its empty arguments from reaching the grain.
+    private static Task StopProbeAsync(IIncomingGrainCallContext context) =>
+        RequestContext.Get(ProbeKey) is null ? context.Invoke() : Task.FromException(new NotSupportedException());
+
+    private static async Task<string> FindCallersAsync(TestNodes nodes, Type type, MethodInfo call)
+    {
+        string name = nodes.Nodes[0].Name;
+        IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
+        var ofRegistry = new TaskCompletionSource<Task<bool>>(TaskCreationOptions.RunContinuationsAsynchronously);
+        nodes.ActivationOf(MasterRegistryGrain.Id)!.Scheduler.QueueAction(() => ofRegistry.SetResult(PassesAsync(silo)));
+        (string Name, bool Passes)[] callers =
+        [
+            ("registry", await ofRegistry.Task.Unwrap()),
+            ("node", await PassesAsync(silo)),
+            ("gateway with token", await PassesAsync(nodes.Client, AdminToken)),
+            ("gateway", await PassesAsync(nodes.Client)),
+        ];
+        return string.Join(", ", callers.Where(static caller => caller.Passes).Select(static caller => caller.Name));
+
+        async Task<bool> PassesAsync(IGrainFactory grains, string? authorization = null)
         {
-            UnauthorizedAccessException => NodesOnly,
-            OperatorRefusedException => Admins,
-            _ => Gateways,
-        };
+            RequestContext.Set(ProbeKey, true);
+            OperatorToken.Attach(authorization);
+            IGrain grain = type.IsAssignableTo(typeof(IGrainWithIntegerKey))
+                ? grains.GetGrain(type, 0)
+                : grains.GetGrain(type, type == typeof(IRelayGrain) ? $"{name}>{name}" : name);
+            var reply = (Task)call.Invoke(grain, new object?[call.GetParameters().Length])!;
+            Exception failure = await Assert.ThrowsAnyAsync<Exception>(() => reply);
+            if (failure is UnauthorizedAccessException or OperatorRefusedException)
+            {
+                return false;
+            }
+
+            Assert.IsType<NotSupportedException>(failure);
+            return true;
+        }
+    }
 }
