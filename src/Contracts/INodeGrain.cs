@@ -98,7 +98,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>
     /// Reports the state of a gateway. For a while, the node includes the report in the replies of
-    /// <see cref="IStatsGrain.ReadStatsAsync"/>. Returns false if the node has the reports of too many gateways.
+    /// <see cref="IMonitorGrain.ReadStatsAsync"/>. Returns false if the node has the reports of too many gateways.
     /// </summary>
     [Alias("ReportGateway")]
     Task<bool> ReportStatsAsync(GatewayReport report);
@@ -126,9 +126,9 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     Task ReportAsync(OperatorRequest request);
 }
 
-/// <summary>A node or a relay, with all calls of a <see cref="NodeApi"/>.</summary>
+/// <summary>A node or a relay, with all calls of a <see cref="PeerCalls"/>.</summary>
 [Alias("diststore.INodeApiGrain")]
-public interface INodeApiGrain : IGrainWithStringKey, IPeer, IPrimary, IReplica, ISyncSource, INamedNode
+public interface IPeerCallsGrain : IGrainWithStringKey, IPeer, IPrimary, IReplica, ISyncSource, INamedNode
 {
     /// <summary>Exchanges a chunk of a call, see <see cref="ChunkedCalls"/>.</summary>
     [Alias("ExchangeChunk"), ResponseTimeout(CallTimeouts.Limit)]
@@ -137,7 +137,7 @@ public interface INodeApiGrain : IGrainWithStringKey, IPeer, IPrimary, IReplica,
 
 /// <summary>The grain of a node, as other nodes and the registry call it. Gateways may not call it.</summary>
 [Alias("diststore.IPeerGrain")]
-public interface IPeerGrain : INodeApiGrain
+public interface IPeerGrain : IPeerCallsGrain
 {
     /// <summary>Adds the caller's new events to this node's event log.</summary>
     [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
@@ -155,4 +155,4 @@ public interface IPeerGrain : INodeApiGrain
 /// Forwards calls to a node through a relay. The grain key contains the names of the relay and of the called node.
 /// </summary>
 [Alias("diststore.IRelayGrain")]
-public interface IRelayGrain : INodeApiGrain;
+public interface IRelayGrain : IPeerCallsGrain;

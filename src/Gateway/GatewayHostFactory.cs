@@ -61,7 +61,7 @@ internal static class GatewayHostFactory
         services.AddSingleton<OperatorCalls>();
         services.AddSingleton<IDiststore>(GetStore);
         services.AddSingleton<IMessageBus>(GetStore);
-        services.AddSingleton<INodeAccess>(GetOperatorCalls);
+        services.AddSingleton<IClusterAdmin>(GetOperatorCalls);
         services.AddSingleton<IConfigurationChanger>(GetOperatorCalls);
         services.AddSingleton<IClusterEvents>(GetOperatorCalls);
         services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(

@@ -20,7 +20,7 @@ internal sealed partial class OperatorCalls(
     CallLimiters limiters,
     StatsReporter reporter,
     ILogger<OperatorCalls> logger
-) : INodeAccess, IClusterStats, IClusterEvents, IConfigurationChanger
+) : IClusterAdmin, IClusterStats, IClusterEvents, IConfigurationChanger
 {
     private const string NoReplyReason = "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
 

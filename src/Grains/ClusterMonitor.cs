@@ -108,7 +108,7 @@ internal sealed partial class ClusterMonitor(
     /// <summary>Returns the statistics of this node, and of the gateways that report to it.</summary>
     public async Task<NodeStats> ReadOwnAsync(bool withHotKeys)
     {
-        PingReply state = await self.Api.Peer.PingAsync(write: false);
+        PingReply state = await self.Calls.Peer.PingAsync(write: false);
         ProcessStats stats = requestStats.Read(withHotKeys) with { Name = self.Name };
         GatewayReport[] reports = Gateways.Recent;
         IEnumerable<GatewayReport> gateways = withHotKeys
@@ -147,12 +147,12 @@ internal sealed partial class ClusterMonitor(
         name == self.Name ? await self.HoldsAsync(keys) : await CallAsync(name, grain => grain.HoldsAsync(keys));
 
     // Any exception means that the node did not answer.
-    private async Task<T?> CallAsync<T>(string node, Func<IStatsGrain, Task<T>> call)
+    private async Task<T?> CallAsync<T>(string node, Func<IMonitorGrain, Task<T>> call)
         where T : class
     {
         try
         {
-            return await call(grains.GetGrain<IStatsGrain>(node)).WaitAsync(ReplyTimeout, time);
+            return await call(grains.GetGrain<IMonitorGrain>(node)).WaitAsync(ReplyTimeout, time);
         }
         catch (Exception exception)
         {

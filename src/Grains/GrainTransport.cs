@@ -26,7 +26,7 @@ public sealed class GrainTransport(
     // With more names, _nodes is cleared. Otherwise it would grow as long as nodes come and go under new names.
     private const int MaxNames = 4096;
 
-    private readonly ConcurrentDictionary<string, NodeApi> _nodes = new(); // one for each node seen
+    private readonly ConcurrentDictionary<string, PeerCalls> _nodes = new(); // one for each node seen
 
     /// <inheritdoc/>
     public IReadOnlyList<string> Members => members.Current.Names;
@@ -36,10 +36,10 @@ public sealed class GrainTransport(
     public IRegistry Registry { get; } = grains.GetGrain<IMasterRegistryGrain>(0);
 
     /// <inheritdoc/>
-    public NodeApi Node(string node)
+    public PeerCalls Node(string node)
     {
         ThrowIfNotLive(node);
-        if (_nodes.TryGetValue(node, out NodeApi? known))
+        if (_nodes.TryGetValue(node, out PeerCalls? known))
         {
             return known;
         }
@@ -49,19 +49,19 @@ public sealed class GrainTransport(
             _nodes.Clear();
         }
 
-        return _nodes.GetOrAdd(node, NodeApi.Of(grains.GetGrain<IPeerGrain>(node)));
+        return _nodes.GetOrAdd(node, PeerCalls.Of(grains.GetGrain<IPeerGrain>(node)));
     }
 
     /// <inheritdoc/>
-    public NodeApi NodeThrough(string relay, string node)
+    public PeerCalls NodeThrough(string relay, string node)
     {
         ThrowIfNotLive(relay);
-        return NodeApi.Of(grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node)));
+        return PeerCalls.Of(grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node)));
     }
 
     /// <inheritdoc/>
-    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) =>
-        ChunkedCalls.CallAsync<TReply>(serializer, ((INodeApiGrain)node.Peer).ExchangeChunkAsync, request);
+    public Task<TReply> CallInChunksAsync<TReply>(PeerCalls node, object request) =>
+        ChunkedCalls.CallAsync<TReply>(serializer, ((IPeerCallsGrain)node.Peer).ExchangeChunkAsync, request);
 
     /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => datagrams.Multicast(datagram);

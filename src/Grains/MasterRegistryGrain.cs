@@ -24,7 +24,7 @@ internal sealed partial class MasterRegistryGrain(
     ITransport transport,
     Node node,
     NodeSettings settings,
-    NodeServices services,
+    HostServices services,
     ClusterMembers members,
     TimeProvider time,
     EventRecorder events,

@@ -19,7 +19,7 @@ namespace Diststore.Grains;
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed partial class MembersGrain(
     Node node,
-    NodeServices services,
+    HostServices services,
     IClusterMembershipService membership,
     IMembershipTable table,
     ILocalSiloDetails local,

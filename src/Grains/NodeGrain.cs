@@ -32,7 +32,7 @@ namespace Diststore.Grains;
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
     Node node,
-    NodeServices services,
+    HostServices services,
     GatewayRequests gatewayRequests,
     ClusterMonitor monitor,
     IClusterStats stats,
@@ -40,13 +40,13 @@ internal sealed class NodeGrain(
     ClusterEvents clusterEvents,
     Serializer serializer,
     TimeProvider time
-) : NodeApiGrain, INodeGrain, IPeerGrain, IStatsGrain
+) : PeerCallsGrain, INodeGrain, IPeerGrain, IMonitorGrain
 {
     // Separate, so that gateways cannot use up the room for the batches of the primary.
     private readonly ChunkedCalls _gatewayCalls = new(serializer, time);
     private readonly ChunkedCalls _peerCalls = new(serializer, time);
 
-    protected override NodeApi Target => node.Api;
+    protected override PeerCalls Target => node.Calls;
 
     public Task<ReadResult?[]> FindManyLocallyAsync(string[] keys)
     {
@@ -100,7 +100,8 @@ internal sealed class NodeGrain(
                 _ => await WriteAsync((WriteRequest)request, CancellationToken.None),
             });
 
-    public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) => _peerCalls.ExchangeAsync(chunk, node.Api.CallAsync);
+    public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) =>
+        _peerCalls.ExchangeAsync(chunk, node.Calls.CallAsync);
 
     Task<Reply<MessageReply>> INodeGrain.CallBrokerAsync(MessageRequest request) =>
         ServingNode().CallBrokerAsync(request).AsTask();
@@ -112,9 +113,9 @@ internal sealed class NodeGrain(
 
     Task<Reply<ListResult>> INodeGrain.ListAsync(ListQuery query) => ServingNode().ListAsync(query).AsTask();
 
-    public Task<Reply<Guid>> StartBackupAsync() => ServingNode().Access.StartBackupAsync().AsTask();
+    public Task<Reply<Guid>> StartBackupAsync() => ServingNode().Admin.StartBackupAsync().AsTask();
 
-    public Task<ClusterStatus> GetStatusAsync() => ServingNode().Access.GetStatusAsync().AsTask();
+    public Task<ClusterStatus> GetStatusAsync() => ServingNode().Admin.GetStatusAsync().AsTask();
 
     public Task<ClusterStats> GetStatsAsync() => stats.GetStatsAsync();
 
@@ -144,10 +145,10 @@ internal sealed class NodeGrain(
     }
 
     public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) =>
-        ServingNode().Access.ForceElectionAsync(node, acceptsDataLoss).AsTask();
+        ServingNode().Admin.ForceElectionAsync(node, acceptsDataLoss).AsTask();
 
     public Task<RoleResult> MaintainAsync(string node, TimeSpan time) =>
-        ServingNode().Access.StartMaintenanceAsync(node, time).AsTask();
+        ServingNode().Admin.StartMaintenanceAsync(node, time).AsTask();
 
     public Task<ConfigurationResult> ChangeConfigurationAsync(ConfigurationChange change)
     {

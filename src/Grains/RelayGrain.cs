@@ -12,7 +12,7 @@ namespace Diststore.Grains;
 /// passes two relays. The calling nodes limit their calls in progress, so this grain needs no limit.
 /// </summary>
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
-internal sealed class RelayGrain(ITransport transport) : NodeApiGrain, IRelayGrain
+internal sealed class RelayGrain(ITransport transport) : PeerCallsGrain, IRelayGrain
 {
     private const string TypeName = "diststore-relay";
 
@@ -22,7 +22,7 @@ internal sealed class RelayGrain(ITransport transport) : NodeApiGrain, IRelayGra
     public static GrainType Type { get; } = GrainType.Create(TypeName);
 
     // The node to which calls are forwarded. The grain's key has the form "relay>target".
-    protected override NodeApi Target => transport.Node(this.GetPrimaryKeyString().Split(Separator)[^1]);
+    protected override PeerCalls Target => transport.Node(this.GetPrimaryKeyString().Split(Separator)[^1]);
 
     /// <summary>Returns the key of the grain that calls <paramref name="node"/> from the relay's silo.</summary>
     public static string KeyOf(string relay, string node) => $"{relay}{Separator}{node}";
@@ -31,5 +31,5 @@ internal sealed class RelayGrain(ITransport transport) : NodeApiGrain, IRelayGra
     public static string RelayOf(string key) => key.Split(Separator)[0];
 
     public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) =>
-        ((INodeApiGrain)Target.Peer).ExchangeChunkAsync(chunk);
+        ((IPeerCallsGrain)Target.Peer).ExchangeChunkAsync(chunk);
 }

@@ -126,12 +126,12 @@ public static class DiststoreHttp
 
     /// <summary>
     /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
-    /// <see cref="INodeAccess"/>, <see cref="IClusterStats"/> and <see cref="IClusterEvents"/>, and for changes of the
+    /// <see cref="IClusterAdmin"/>, <see cref="IClusterStats"/> and <see cref="IClusterEvents"/>, and for changes of the
     /// configuration an <c>IConfigurationChanger</c>.
     /// </summary>
     public static void UseDiststore(this WebApplication app)
     {
-        HealthRoutes.UseHealthPort(app, () => app.Services.GetRequiredService<INodeAccess>().NotReadyReason is null);
+        HealthRoutes.UseHealthPort(app, () => app.Services.GetRequiredService<IClusterAdmin>().NotReadyReason is null);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<TrackingMiddleware>();

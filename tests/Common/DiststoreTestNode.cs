@@ -70,7 +70,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             DataMaxBytes = quotaBytes,
             LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
         };
-        var services = new NodeServices
+        var services = new HostServices
         {
             Commands = new CommandEngine(),
             CommandThread = new CommandThread(
@@ -88,7 +88,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         Action<ServerOptions>? configure,
         TimeProvider time,
         CancellationToken cancellationToken,
-        NodeServices? services = null
+        HostServices? services = null
     )
     {
         var transport = new SingleNodeTransport(Name, time, new Random());
@@ -121,7 +121,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             services.GetRequiredService<IRequestStats>()
         ));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
-        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Access);
+        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin);
         WebApplication app = builder.Build();
         app.UseDiststore();
         node.Start();

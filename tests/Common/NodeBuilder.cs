@@ -24,7 +24,7 @@ public sealed class NodeBuilder(IStore store, ITransport transport)
     /// </summary>
     public NodeSettings Settings { get; init; } = new() { Name = DefaultName };
 
-    public NodeServices? Services { get; init; }
+    public HostServices? Services { get; init; }
 
     public TaskScheduler Scheduler { get; init; } = new NodeScheduler();
 

@@ -24,11 +24,12 @@ public class SingleNodeTransport : ITransport, IViewStorage
 
     public IRegistry Registry { get; }
 
-    NodeApi ITransport.Node(string node) => Node!.Api;
+    PeerCalls ITransport.Node(string node) => Node!.Calls;
 
-    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) => throw new NotSupportedException();
+    public Task<TReply> CallInChunksAsync<TReply>(PeerCalls node, object request) => throw new NotSupportedException();
 
-    public NodeApi NodeThrough(string relay, string node) => throw new NodeNotFoundException("There is only one node.");
+    public PeerCalls NodeThrough(string relay, string node) =>
+        throw new NodeNotFoundException("There is only one node.");
 
     public void Multicast(ReadOnlySpan<byte> datagram) { }
 

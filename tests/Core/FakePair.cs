@@ -60,20 +60,20 @@ internal sealed class FakePair : ITransport
 
     public IRegistry Registry { get; }
 
-    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) => throw new NotSupportedException();
+    public Task<TReply> CallInChunksAsync<TReply>(PeerCalls node, object request) => throw new NotSupportedException();
 
-    public NodeApi NodeThrough(string relay, string node) => throw new NotSupportedException();
+    public PeerCalls NodeThrough(string relay, string node) => throw new NotSupportedException();
 
-    public NodeApi Node(string node)
+    public PeerCalls Node(string node)
     {
         if (Nodes.Find(real => real.Name == node) is { } found)
         {
-            return found.Api;
+            return found.Calls;
         }
 
         IAllCalls calls = DispatchProxy.Create<IAllCalls, PrimaryProxy>();
         ((PrimaryProxy)(object)calls).Pair = this;
-        return NodeApi.Of(calls);
+        return PeerCalls.Of(calls);
     }
 
     public void Multicast(ReadOnlySpan<byte> datagram) { }

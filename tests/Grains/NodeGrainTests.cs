@@ -12,6 +12,6 @@ public sealed class NodeGrainTests
     [InlineData(typeof(IPeer))]
     public void No_method_for_gateways_answers_a_call_between_nodes(Type calls) =>
         Assert.All(typeof(NodeGrain).GetInterfaceMap(calls).TargetMethods, static method =>
-            Assert.Equal(typeof(NodeApiGrain), method.DeclaringType)
+            Assert.Equal(typeof(PeerCallsGrain), method.DeclaringType)
         );
 }

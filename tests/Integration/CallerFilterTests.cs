@@ -42,9 +42,9 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         (NodesOnly, typeof(ISyncSource), "StartSync ReadPage ReadSyncChanges StartStream CheckStream"),
         (NodesOnly, typeof(IPeer), "Ping Fetch FetchLocal Scrub ReadVersions ReadQuarantinedIndex"),
         (RegistryOnly, typeof(IPeer), "Announce"),
-        (NodesOnly, typeof(INodeApiGrain), "ExchangeChunk"),
+        (NodesOnly, typeof(IPeerCallsGrain), "ExchangeChunk"),
         (NodesOnly, typeof(IPeerGrain), "AddEvents ReadEvents"),
-        (NodesOnly, typeof(IStatsGrain), "ReadStats Holds Confirm"),
+        (NodesOnly, typeof(IMonitorGrain), "ReadStats Holds Confirm"),
         (NodesOnly, typeof(IRegistry), "Read CheckStorage Elect Report RemoveFromInSync AddToInSync HandOver Leave"),
         (NodesOnly, typeof(IRegistry), "ForceElection StartMaintenance"),
     ];
@@ -231,7 +231,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
     }
 
     // The common interface of nodes and relays names no grain of its own.
-    private static bool IsGrain(Type type) => type.IsInterface && type != typeof(INodeApiGrain);
+    private static bool IsGrain(Type type) => type.IsInterface && type != typeof(IPeerCallsGrain);
 
     // Runs after CallerFilter, and keeps a probe with its empty arguments from reaching the grain.
     private static Task StopProbeAsync(IIncomingGrainCallContext context) =>
@@ -242,7 +242,9 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         string name = nodes.Nodes[0].Name;
         IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
         var ofRegistry = new TaskCompletionSource<Task<bool>>(TaskCreationOptions.RunContinuationsAsynchronously);
-        nodes.ActivationOf(MasterRegistryGrain.Id)!.Scheduler.QueueAction(() => ofRegistry.SetResult(PassesAsync(silo)));
+        nodes
+            .ActivationOf(MasterRegistryGrain.Id)!
+            .Scheduler.QueueAction(() => ofRegistry.SetResult(PassesAsync(silo)));
         (string Name, bool Passes)[] callers =
         [
             ("registry", await ofRegistry.Task.Unwrap()),

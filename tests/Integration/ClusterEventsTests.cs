@@ -22,7 +22,7 @@ public sealed class ClusterEventsTests(ITestOutputHelper output)
         await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
         MasterView view = await nodes.TwoMastersAsync();
         (string former, string next) = (view.Primary.Name, view.Other!.Name);
-        Assert.True((await nodes.Named(next).Access.StepDownAsync(former)).IsDone);
+        Assert.True((await nodes.Named(next).Admin.StepDownAsync(former)).IsDone);
         ClusterEvent change = await EventAsync(nodes.Silos[0], "handed-over");
         Assert.Equal(
             ($"{former} handed the primary role to {next}", next, EventLevel.Info),

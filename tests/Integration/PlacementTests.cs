@@ -57,7 +57,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
         await WaitForRegistryApartAsync(nodes);
 
         // The node with the registry takes the secondary's place.
-        await nodes.Nodes[0].Access.StepDownAsync(view.Other!.Name);
+        await nodes.Nodes[0].Admin.StepDownAsync(view.Other!.Name);
         await Eventually.TrueAsync(() => nodes.Nodes[0].KnownView!.Epoch > view.Epoch);
 
         await WaitForRegistryApartAsync(nodes);

@@ -122,7 +122,7 @@ public sealed class StatsTests(ITestOutputHelper output)
             nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportStatsAsync(wordy)
         );
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
-            nodes.Client.GetGrain<IStatsGrain>(nodes.Nodes[0].Name).ReadStatsAsync(withKeys: false)
+            nodes.Client.GetGrain<IMonitorGrain>(nodes.Nodes[0].Name).ReadStatsAsync(withKeys: false)
         );
 
         Task ReportAsync(Node node, int reads) =>

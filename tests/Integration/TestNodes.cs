@@ -153,7 +153,7 @@ internal sealed class TestNodes : IAsyncDisposable
         MasterView? view = null;
         await Eventually.TrueAsync("there are two in-sync masters, both alive", async () =>
         {
-            view = (await Nodes[0].Access.GetStatusAsync()).Masters?.View;
+            view = (await Nodes[0].Admin.GetStatusAsync()).Masters?.View;
             return view is { OtherInSync: true }
                 && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
         });
@@ -200,7 +200,7 @@ internal sealed class TestNodes : IAsyncDisposable
         _clustering.Configure(silo);
         silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
         silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
-        var nodeServices = new NodeServices
+        var hostServices = new HostServices
         {
             Configuration = new FakeNodeConfiguration(_settings)
             {
@@ -211,7 +211,7 @@ internal sealed class TestNodes : IAsyncDisposable
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
         };
         NodeSettings settings = _settings with { Name = name, UsesMulticast = MulticastProbe.Problem is null };
-        silo.AddDiststoreGrains(settings, nodeServices, _maxValueBytes);
+        silo.AddDiststoreGrains(settings, hostServices, _maxValueBytes);
         silo.Configure<ClusterMembershipOptions>(membership =>
         {
             _missedProbesLimit = membership.NumMissedProbesLimit;

@@ -471,7 +471,7 @@ public sealed class BatchTests : IDisposable
         new()
         {
             Settings = new NodeSettings { Name = "test" },
-            Services = new NodeServices { Commands = _evaluator },
+            Services = new HostServices { Commands = _evaluator },
             Time = _time,
             Log = _log,
             Store = null!,

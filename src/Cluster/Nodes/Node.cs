@@ -26,8 +26,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Cluster.Nodes;
 
 /// <summary>
-/// One node, assembled from its parts. It serves the clients of its process. <see cref="Access"/> serves operators,
-/// and <see cref="Api"/> other nodes.
+/// One node, assembled from its parts. It serves the clients of its process. <see cref="Admin"/> serves operators,
+/// and <see cref="Calls"/> other nodes.
 /// </summary>
 /// <remarks>
 /// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which
@@ -76,14 +76,14 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         ILogger<Node> logger,
         IMeterFactory? meters = null,
         EventRecorder? events = null,
-        NodeServices? services = null
+        HostServices? services = null
     )
     {
         var disk = new DiskMonitor(settings.Timeouts, time);
         _context = new NodeContext
         {
             Settings = settings,
-            Services = services ?? new NodeServices(),
+            Services = services ?? new HostServices(),
             Store = new FailureReportingStore(store, disk, _failure.OnReadFailed, _failure.OnWriteFailed),
             Disk = disk,
             Transport = transport,
@@ -143,8 +143,8 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _statusReporter = new StatusReporter(_context, _roleManager, cache, _observer, _roleChanges, monitor);
         var asPeer = new PeerHandler(_context, _roleManager, _statusReporter, fetchHandler, versionReader);
         var asNamed = new NamedNodeHandler(_context, _roleManager, _roleChanges, _poller, _reads);
-        Api = new NodeApi(asPeer, asPrimary, asPeer, asPrimary, asNamed);
-        Access = new NodeAccess(this, _context, asNamed, _activeRequests, _locator, _roleChanges, _statusReporter);
+        Calls = new PeerCalls(asPeer, asPrimary, asPeer, asPrimary, asNamed);
+        Admin = new ClusterAdmin(this, _context, asNamed, _activeRequests, _locator, _roleChanges, _statusReporter);
 
         // These events let a part notify parts that were created after it.
         localOnlyEntries.PollRequested += _poller.PollSoon;
@@ -170,10 +170,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     }
 
     /// <summary>Answers the calls of other nodes and of the registry.</summary>
-    public NodeApi Api { get; }
+    public PeerCalls Calls { get; }
 
     /// <summary>Answers operators, and the requests in which a user names a node.</summary>
-    public INodeAccess Access { get; }
+    public IClusterAdmin Admin { get; }
 
     /// <summary>The node's name, its store id and its current incarnation.</summary>
     public MasterId Id => _context.Self;
@@ -207,7 +207,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         }
     }
 
-    /// <inheritdoc cref="INodeAccess.Availability"/>
+    /// <inheritdoc cref="IClusterAdmin.Availability"/>
     public Availability Availability => _observer.LatestAvailability;
 
     /// <inheritdoc/>

@@ -84,7 +84,7 @@ internal sealed class PrimaryClient(
             return await call(local);
         }
 
-        NodeApi node = context.Node(view.Primary.Name);
+        PeerCalls node = context.Node(view.Primary.Name);
         return await (
             largeRequest is null ? call(node.Primary) : context.Transport.CallInChunksAsync<T>(node, largeRequest)
         );

@@ -28,7 +28,7 @@ internal sealed class NodeContext
 
     public required NodeSettings Settings { get; init; }
 
-    public required NodeServices Services { get; init; }
+    public required HostServices Services { get; init; }
 
     /// <summary>The current cluster-wide settings. Another thread can replace them between two reads.</summary>
     public IClusterSettings ClusterSettings => Services.Configuration?.Settings ?? Settings;
@@ -93,7 +93,7 @@ internal sealed class NodeContext
     /// <see cref="Relay"/>, if there is one. Calls between the masters use <see cref="Transport"/> instead.
     /// Thread-safe.
     /// </summary>
-    public NodeApi Node(string node) =>
+    public PeerCalls Node(string node) =>
         PrimaryCalls.Relay is { } relay && relay.Primary == node
             ? Transport.NodeThrough(relay.Name, node)
             : Transport.Node(node);
@@ -181,7 +181,7 @@ internal sealed class NodeContext
     /// Calls another node. Returns <see langword="null"/> if no answer came in time. The outcome of the call is then
     /// unknown, whatever the cause. The default timeout is <see cref="NodeSettings.ReplyTimeout"/>.
     /// </summary>
-    public Task<T?> CallAsync<T>(string node, Func<NodeApi, Task<T>> call, TimeSpan? timeout = null)
+    public Task<T?> CallAsync<T>(string node, Func<PeerCalls, Task<T>> call, TimeSpan? timeout = null)
         where T : class? => CallAsync(node, () => call(Node(node)), timeout);
 
     /// <summary>The same, for a caller that chooses the way to the node itself.</summary>

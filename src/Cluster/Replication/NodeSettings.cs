@@ -9,7 +9,7 @@ namespace Diststore.Cluster.Replication;
 
 /// <summary>
 /// The settings of a node. Sizes are in bytes. The cluster-wide ones count only for a node without a
-/// <see cref="NodeServices.Configuration"/>, so read them from <see cref="NodeContext.ClusterSettings"/>.
+/// <see cref="HostServices.Configuration"/>, so read them from <see cref="NodeContext.ClusterSettings"/>.
 /// </summary>
 public sealed record NodeSettings : IClusterSettings
 {

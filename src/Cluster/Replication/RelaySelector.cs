@@ -116,6 +116,6 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
         return [.. preferred.Union(roundRobin).Take(MaxCandidates)];
     }
 
-    private Task<PingReply?> PingAsync(string primary, Func<NodeApi> route) =>
+    private Task<PingReply?> PingAsync(string primary, Func<PeerCalls> route) =>
         context.CallAsync(primary, () => route().Peer.PingAsync(write: false));
 }

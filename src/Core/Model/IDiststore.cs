@@ -17,7 +17,7 @@ public interface IDiststore
     /// <summary>True if this process reaches no other node, so that its clients should go elsewhere.</summary>
     bool IsIsolated { get; }
 
-    /// <inheritdoc cref="INodeAccess.NotReadyReason"/>
+    /// <inheritdoc cref="IClusterAdmin.NotReadyReason"/>
     string? NotReadyReason { get; }
 
     /// <summary>

@@ -31,14 +31,14 @@ public static class DiststoreGrainsExtensions
     public static ISiloBuilder AddDiststoreGrains(
         this ISiloBuilder builder,
         NodeSettings settings,
-        NodeServices nodeServices,
+        HostServices hostServices,
         int maxValueBytes
     )
     {
         IServiceCollection services = builder.Services;
         services.TryAddSingleton(TimeProvider.System);
         services.AddSingleton(settings);
-        services.AddSingleton(nodeServices);
+        services.AddSingleton(hostServices);
         services.AddSingleton(provider => new Node(
             settings,
             provider.GetRequiredService<IStore>(),
@@ -49,7 +49,7 @@ public static class DiststoreGrainsExtensions
             provider.GetRequiredService<ILogger<Node>>(),
             provider.GetService<IMeterFactory>(),
             provider.GetRequiredService<EventRecorder>(),
-            nodeServices
+            hostServices
         ));
         services.AddSingleton(provider => new ClusterMembers(
             provider.GetRequiredService<IClusterMembershipService>(),
@@ -57,7 +57,7 @@ public static class DiststoreGrainsExtensions
             settings.Name
         ));
         services.AddSingleton<ITransport, GrainTransport>();
-        services.AddSingleton(new GatewayRequests(maxValueBytes, nodeServices.Commands));
+        services.AddSingleton(new GatewayRequests(maxValueBytes, hostServices.Commands));
         services.AddSingleton<ClusterMonitor>();
         services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(
             provider.GetRequiredService<ClusterMonitor>(),

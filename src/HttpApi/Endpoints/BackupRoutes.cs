@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>POST /v1/cluster/backup</c>: streams a consistent snapshot of a master while writes continue.</summary>
-internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
+internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
 {
     // A client is disconnected if it takes longer than this to read one part of the backup. Otherwise the master could
     // hold its snapshot forever.

@@ -16,7 +16,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// <summary>
 /// Serves <c>/health/live</c> and <c>/health/ready</c>. This class is also the health check that decides readiness.
 /// </summary>
-internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
+internal sealed class HealthRoutes(IClusterAdmin nodes) : IHealthCheck
 {
     /// <summary>The options of <c>/health/live</c>. They select no check: a process that answers is alive.</summary>
     public static HealthCheckOptions Liveness => new() { Predicate = static _ => false, ResponseWriter = WriteAsync };

@@ -18,7 +18,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// refused halfway.
 /// </summary>
 internal sealed class NodeKeyRoutes(
-    INodeAccess nodes,
+    IClusterAdmin nodes,
     HttpApiOptions options,
     LimitsOptions limits,
     TimeProvider time,

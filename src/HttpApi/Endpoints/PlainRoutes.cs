@@ -20,7 +20,7 @@ namespace Diststore.HttpApi.Endpoints;
 internal sealed class PlainRoutes(
     IDiststore diststore,
     IdempotentWriter writer,
-    INodeAccess nodes,
+    IClusterAdmin nodes,
     ServerOptions options
 )
 {

@@ -13,7 +13,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// <c>POST /v1/cluster/step-down</c>, <c>/maintenance</c> and <c>/force-election</c>: change the roles of the masters.
 /// A successful response has the new state of the cluster.
 /// </summary>
-internal sealed class RoleRoutes(INodeAccess nodes, IClusterStats stats, IClusterEvents events)
+internal sealed class RoleRoutes(IClusterAdmin nodes, IClusterStats stats, IClusterEvents events)
 {
     // The error for an invalid query parameter "for", the duration of the maintenance.
     private static readonly string InvalidDurationMessage =

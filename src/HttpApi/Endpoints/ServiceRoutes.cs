@@ -15,7 +15,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// Serves the status of the cluster (<c>/v1/cluster</c>), the rights of an access token (<c>/v1/access</c>), and the
 /// OpenAPI document.
 /// </summary>
-internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, TimeProvider time)
+internal sealed class ServiceRoutes(IClusterAdmin nodes, IClusterStats stats, TimeProvider time)
 {
     private static readonly byte[] OpenApi = ReadOpenApi();
 
@@ -72,10 +72,10 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
     }
 
     /// <summary>Fetches the current status of the cluster, and responds with it.</summary>
-    public static Task ShowClusterAsync(HttpContext context, INodeAccess nodes, IClusterStats stats) =>
+    public static Task ShowClusterAsync(HttpContext context, IClusterAdmin nodes, IClusterStats stats) =>
         ShowClusterAsync(context, nodes, FetchAsync(nodes, stats), ToJson);
 
-    private static async Task<FullStatus> FetchAsync(INodeAccess nodes, IClusterStats stats)
+    private static async Task<FullStatus> FetchAsync(IClusterAdmin nodes, IClusterStats stats)
     {
         Task<ClusterStats> reports = stats.GetStatsAsync();
         ClusterStatus status = await nodes.GetStatusAsync();
@@ -88,7 +88,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, IClusterStats stats, Time
 
     private static async Task ShowClusterAsync(
         HttpContext context,
-        INodeAccess nodes,
+        IClusterAdmin nodes,
         Task<FullStatus> statusTask,
         Func<FullStatus, byte[]> serialize
     )

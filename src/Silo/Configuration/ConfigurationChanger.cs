@@ -17,7 +17,7 @@ internal sealed class ConfigurationChanger(
     ConfigurationStore store,
     SiloSettings settings,
     Node node,
-    NodeServices services,
+    HostServices services,
     ITransport transport,
     IGrainFactory grains,
     EventRecorder events,
@@ -93,7 +93,7 @@ internal sealed class ConfigurationChanger(
 
         if (change.Settings.Count > 0)
         {
-            await node.Access.GetStatusAsync(); // renews what the node knows of the masters
+            await node.Admin.GetStatusAsync(); // renews what the node knows of the masters
         }
 
         ClusterConfiguration former = store.Current;
@@ -188,7 +188,7 @@ internal sealed class ConfigurationChanger(
 
         async Task<Confirmation[]> AskAsync(string name)
         {
-            Task<Confirmation[]> call = grains.GetGrain<IStatsGrain>(name).ConfirmAsync(version);
+            Task<Confirmation[]> call = grains.GetGrain<IMonitorGrain>(name).ConfirmAsync(version);
             await call.WaitAsync(ConfirmationTimeout / 3, time).IgnoreFailure();
             return call.IsCompletedSuccessfully ? await call : [];
         }

@@ -23,7 +23,7 @@ internal sealed class StandaloneConfiguration(SiloSettings settings, EventRecord
     )
     {
         SavedConfiguration saved = file.Read()
-            ?? new(Founding.NextGeneration(ClusterConfiguration.Empty), CopyOrigin.Unknown);
+            ?? new(ConfigurationBootstrap.NextGeneration(ClusterConfiguration.Empty), CopyOrigin.Unknown);
         var next = new SavedConfiguration(change(saved.Configuration), saved.Origin with { IsStandalone = true });
         if (next != saved)
         {

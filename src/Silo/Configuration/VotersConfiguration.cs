@@ -151,8 +151,10 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         string[]? writtenBack = null; // the effects of this node's copy in the last attempt
         MetadataDocument stored = await ReplaceAsync(_metadata, async former =>
         {
-            former ??= Founding.Decide(await _askFounders());
-            ClusterConfiguration repaired = FindOwn(former) is { } own ? Founding.Reconcile(former, own) : former;
+            former ??= ConfigurationBootstrap.Decide(await _askFounders());
+            ClusterConfiguration repaired = FindOwn(former) is { } own
+                ? ConfigurationBootstrap.Reconcile(former, own)
+                : former;
             writtenBack = repaired == former ? null : ConfigurationRules.Describe(new(), former, repaired);
             return change(repaired);
         });
@@ -197,7 +199,9 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         }
 
         IEnumerable<string> otherFounders = _origin.Join.Except([_ownAddress()]);
-        return _saved is { } saved && Founding.IsOfCluster(saved, stored, otherFounders) ? saved.Configuration : null;
+        return _saved is { } saved && ConfigurationBootstrap.IsOfCluster(saved, stored, otherFounders)
+            ? saved.Configuration
+            : null;
     }
 
     private void OnMetadataRead(MetadataValue value)

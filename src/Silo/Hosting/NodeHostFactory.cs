@@ -134,7 +134,7 @@ internal sealed class NodeHostFactory(
             GuardPorts(silo.Services, identity);
         }
 
-        NodeServices nodeServices = settings.ToNodeServices(loggers) with
+        HostServices hostServices = settings.ToHostServices(loggers) with
         {
             Configuration = clustering.Configuration,
             Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],
@@ -143,7 +143,7 @@ internal sealed class NodeHostFactory(
             VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,
         };
-        silo.AddDiststoreGrains(settings.ToNodeSettings(), nodeServices, (int)settings.Limits.MaxValueBytes.Bytes);
+        silo.AddDiststoreGrains(settings.ToNodeSettings(), hostServices, (int)settings.Limits.MaxValueBytes.Bytes);
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();
@@ -212,7 +212,7 @@ internal sealed class NodeHostFactory(
         services.AddSingleton<IDiststore>(GetNode);
         services.AddSingleton<IMessageBus>(GetNode);
         services.AddSingleton<IRedisLocator>(GetNode);
-        services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>().Access);
+        services.AddSingleton<IClusterAdmin>(static provider => provider.GetRequiredService<Node>().Admin);
         services.AddSingleton<IConfigurationChanger, ConfigurationChanger>();
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();

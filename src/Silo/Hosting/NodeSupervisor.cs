@@ -85,7 +85,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         if (_node is { } node)
         {
             // A failed ping also proves that the scheduler runs.
-            Task ping = node.Api.Peer.PingAsync(write: false);
+            Task ping = node.Calls.Peer.PingAsync(write: false);
             await ping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

@@ -169,7 +169,7 @@ internal sealed record SiloSettings : CommonSettings
         return [.. names.Select(settings.ForNode)];
     }
 
-    public NodeServices ToNodeServices(ILoggerFactory loggers) =>
+    public HostServices ToHostServices(ILoggerFactory loggers) =>
         new()
         {
             Commands = new CommandEngine(log: loggers.CreateLogger<CommandEngine>()),

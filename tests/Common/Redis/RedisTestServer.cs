@@ -78,13 +78,13 @@ internal sealed class RedisTestServer(
         int pageBytes = 4096,
         Func<IStore, IStore>? disk = null,
         IMeterFactory? meters = null,
-        Func<NodeServices, NodeServices>? services = null
+        Func<HostServices, HostServices>? services = null
     )
     {
         TimeProvider time = nodeTime ?? AwakeTime.Clock;
         var transport = new SingleNodeTransport(Name, time, new Random());
         var usual = new NodeSettings { Name = Name };
-        var usualServices = new NodeServices
+        var usualServices = new HostServices
         {
             Commands = new CommandEngine(pageBytes),
             CommandThread = new CommandThread(time, onStuck: Environment.FailFast, stuckTime: Eventually.Timeout),

@@ -24,7 +24,7 @@ public sealed class NodeSchedulerTests
         var context = new NodeContext
         {
             Settings = new NodeSettings { Name = OneNode.Name },
-            Services = new NodeServices(),
+            Services = new HostServices(),
             Store = store,
             Disk = new DiskMonitor(timeouts: default, TimeProvider.System),
             Transport = new OneNode(),

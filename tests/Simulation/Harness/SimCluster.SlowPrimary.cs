@@ -22,7 +22,7 @@ internal sealed partial class SimCluster
         string[] others = [.. Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])];
         _network.Separate(former.Name, others);
         RunFor(2 * Settling);
-        Call(other, static node => node.Access.StepDownAsync(null));
+        Call(other, static node => node.Admin.StepDownAsync(null));
         RunFor(Settling);
         _pump.Require(other.Node!.Role == NodeRole.Secondary, $"{other.Name} is not the secondary; {Storage.View}");
 
@@ -49,7 +49,7 @@ internal sealed partial class SimCluster
             Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])
         );
         Task<WriteReply>? waiting = null;
-        former.Scheduler.Post(() => waiting = former.Node!.Api.Primary.WriteAsync(request));
+        former.Scheduler.Post(() => waiting = former.Node!.Calls.Primary.WriteAsync(request));
         RunFor(Settling);
         Call(next, static node => node.WriteAsync(new Write("key", [3])));
 

@@ -44,7 +44,7 @@ internal sealed partial class SimFaults
             {
                 left.Scheduler.Post(async () =>
                     known =
-                        await left.Node!.Api.Peer.PingAsync(write: false) is { Committed: var own } && own > known
+                        await left.Node!.Calls.Peer.PingAsync(write: false) is { Committed: var own } && own > known
                             ? own
                             : known
                 );

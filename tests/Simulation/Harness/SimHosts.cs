@@ -110,7 +110,7 @@ internal sealed class SimNode(
         };
         SimClock clock = _clock;
         CommandThread = new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 3);
-        var services = new NodeServices
+        var services = new HostServices
         {
             Configuration = Configuration,
             Commands = Commands,

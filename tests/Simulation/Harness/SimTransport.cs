@@ -14,17 +14,17 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
 
     public IRegistry Registry => new SimRegistryProxy(network, self, self.Pump.Pick(registries));
 
-    public NodeApi Node(string node) =>
+    public PeerCalls Node(string node) =>
         Members.Contains(node)
-            ? new SimPeer(network, self, node).Api
+            ? new SimPeer(network, self, node).Calls
             : throw new NodeNotFoundException($"no live node is named {node}");
 
-    public NodeApi NodeThrough(string relay, string node) =>
+    public PeerCalls NodeThrough(string relay, string node) =>
         Members.Contains(relay)
-            ? new SimPeer(network, self, node, relay).Api
+            ? new SimPeer(network, self, node, relay).Calls
             : throw new NodeNotFoundException($"no live node is named {relay}");
 
-    public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) =>
+    public Task<TReply> CallInChunksAsync<TReply>(PeerCalls node, object request) =>
         ((SimPeer.Proxy)node.Peer).Peer.CallInChunksAsync<TReply>(request);
 
     public void Multicast(ReadOnlySpan<byte> datagram)
@@ -84,13 +84,13 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 {
     internal interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INamedNode;
 
-    public NodeApi Api
+    public PeerCalls Calls
     {
         get
         {
             IAllCalls calls = DispatchProxy.Create<IAllCalls, Proxy>();
             ((Proxy)(object)calls).Peer = this;
-            return NodeApi.Of(calls);
+            return PeerCalls.Of(calls);
         }
     }
 
@@ -99,7 +99,7 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     {
         var clock = new SimClock(self.Pump, self.Scheduler, 1, TimeSpan.Zero);
         TimeSpan timeout = CallTimeouts.LimitTime;
-        (Node callee, Task<object> reply) = await CallAsync(p => Task.FromResult((p, p.Api.CallAsync(request))))
+        (Node callee, Task<object> reply) = await CallAsync(p => Task.FromResult((p, p.Calls.CallAsync(request))))
             .WaitAsync(timeout, clock);
         try
         {
@@ -123,8 +123,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     private static Task Invoke(Node callee, MethodInfo method, object?[]? arguments)
     {
-        NodeApi api = callee.Api;
-        object[] parts = [api.Peer, api.Primary, api.Replica, api.SyncSource, api.Named];
+        PeerCalls calls = callee.Calls;
+        object[] parts = [calls.Peer, calls.Primary, calls.Replica, calls.SyncSource, calls.Named];
         object part = Array.Find(parts, method.DeclaringType!.IsInstanceOfType)!;
         return (Task)method.Invoke(part, BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null)!;
     }

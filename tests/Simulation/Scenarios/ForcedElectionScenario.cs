@@ -39,7 +39,7 @@ internal static class ForcedElectionScenario
 
         SimNode chosen = cluster.Nodes.Except([reader, .. masters]).Single();
         RoleResult forced = cluster.Call(chosen, node =>
-            node.Access.ForceElectionAsync(chosen.Name, acceptsDataLoss: true)
+            node.Admin.ForceElectionAsync(chosen.Name, acceptsDataLoss: true)
         );
         reader.Pump.Require(forced.IsDone, $"the election was not forced: {forced}");
         cluster.RunFor(Settling);

@@ -93,7 +93,7 @@ internal sealed class LimpScenario
     {
         for (int i = 0; i < times; i++)
         {
-            RoleResult result = await node.Access.StepDownAsync(_slow.Name);
+            RoleResult result = await node.Admin.StepDownAsync(_slow.Name);
             if (!result.IsDone)
             {
                 return result;
@@ -148,7 +148,7 @@ internal sealed class LimpScenario
 
     private string? FindWarning()
     {
-        ClusterStatus status = _cluster.Call(_healthy, static node => node.Access.GetStatusAsync());
+        ClusterStatus status = _cluster.Call(_healthy, static node => node.Admin.GetStatusAsync());
         return status.Warnings?.SingleOrDefault(static warning => warning.Contains("limps", StringComparison.Ordinal));
     }
 

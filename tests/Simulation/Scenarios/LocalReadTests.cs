@@ -73,10 +73,10 @@ public sealed class LocalReadTests
     public void An_absence_hides_no_local_only_entry(string place)
     {
         Assert.All([HostAt(place), .. _cluster.Nodes], host => Assert.Null(Get(host, "note").Entry));
-        _cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Api.Named.PutLocalAsync("note", [1], null));
+        _cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Named.PutLocalAsync("note", [1], null));
 
         Assert.NotNull(Get(HostAt(place), "note", new ReadOptions(ReadScope.IncludingLocalOnly)).Entry);
-        Assert.NotNull(_cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Api.Named.GetLocalAsync("note")).Entry);
+        Assert.NotNull(_cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Named.GetLocalAsync("note")).Entry);
         Assert.All(_cluster.Nodes, host =>
             Assert.Null(_cluster.Call(host, static node => node.FindManyLocallyAsync(["note"], long.MaxValue))[0])
         );
@@ -118,7 +118,7 @@ public sealed class LocalReadTests
         }
 
         string[] KeysOf(SimNode host) =>
-            _cluster.Call(host, static node => node.Access.GetKeysAsync(node: null, after: null, default)).Value!.Keys;
+            _cluster.Call(host, static node => node.Admin.GetKeysAsync(node: null, after: null, default)).Value!.Keys;
     }
 
     [Fact]
@@ -320,7 +320,7 @@ public sealed class LocalReadTests
     }
 
     private NodeStatus StatusOf(SimNode host) =>
-        _cluster.Call(host, static node => node.Access.GetStatusAsync()).Nodes.Single(node => node.Name == host.Name);
+        _cluster.Call(host, static node => node.Admin.GetStatusAsync()).Nodes.Single(node => node.Name == host.Name);
 
     private ReadResult Get(SimHost host, string key, ReadOptions options = default) =>
         _cluster.Call(host.Name, () => host.GetAsync(key, options));

@@ -100,7 +100,7 @@ public sealed class LowDiskTests(ITestOutputHelper output)
                 break;
             case "the primary is in maintenance":
                 TimeSpan time = TimeSpan.FromMinutes(10);
-                RoleResult result = _cluster.Call(_primary, node => node.Access.StartMaintenanceAsync(node.Name, time));
+                RoleResult result = _cluster.Call(_primary, node => node.Admin.StartMaintenanceAsync(node.Name, time));
                 Assert.True(result.IsDone);
                 break;
         }

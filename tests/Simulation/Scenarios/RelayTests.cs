@@ -38,7 +38,7 @@ public sealed class RelayTests
         Assert.Equal(ReadOutcome.NotFound, _cluster.Call(cut, static node => node.GetAsync("missing")).Outcome);
         Assert.Equal(
             ReadOutcome.Found,
-            _cluster.Call(cut, node => node.Access.GetLocalAsync(Primary.Name, "key")).Outcome
+            _cluster.Call(cut, node => node.Admin.GetLocalAsync(Primary.Name, "key")).Outcome
         );
         Assert.Equal(["*2", "key", "other"], Send(cut, "KEYS *"));
         Assert.Equal(["*2", "\u0002", "\u0001"], Send(cut, "MGET key other"));
@@ -53,7 +53,7 @@ public sealed class RelayTests
         Assert.Null(cut.Node!.NotReadyReason);
         Assert.True(cut.Node.Availability.IsWritable);
         Assert.Equal(["+PONG"], Send(cut, "PING"));
-        Assert.Contains(_cluster.Call(cut, static node => node.Access.GetStatusAsync()).Warnings!, Has(Relays));
+        Assert.Contains(_cluster.Call(cut, static node => node.Admin.GetStatusAsync()).Warnings!, Has(Relays));
         _cluster.RunFor(TimeSpan.FromMinutes(2));
         Assert.Equal(views, _cluster.Views);
         Assert.Single(_logged, Has(Relays));
@@ -167,7 +167,7 @@ public sealed class RelayTests
         Cut(cut, [.. _cluster.Nodes.Except([cut])]);
 
         Assert.Equal(WriteOutcome.Replaced, Put(Primary, "key", 2));
-        Availability status = _cluster.Call(cut, static node => node.Access.GetStatusAsync()).Availability;
+        Availability status = _cluster.Call(cut, static node => node.Admin.GetStatusAsync()).Availability;
         Assert.Equal((RefusalText.Isolated, RefusalText.Isolated), (status.Reason, status.NoFailoverReason));
         _cluster.Network.HealLinks();
         _cluster.RunFor(SettlingTime);

@@ -28,7 +28,7 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         MasterView before = View;
 
-        Assert.True(Call(AnyNode, node => node.Access.StepDownAsync(before.Primary.Name)).IsDone);
+        Assert.True(Call(AnyNode, node => node.Admin.StepDownAsync(before.Primary.Name)).IsDone);
 
         Assert.Equal(
             (before.Epoch + 1, before.Other!, before.Primary, true),
@@ -38,12 +38,9 @@ public sealed class ScenarioTests
         Assert.Equal(2, Get("key"));
         Assert.Equal(
             RefusalCode.NotAllowed,
-            Call(AnyNode, node => node.Access.StepDownAsync(NonMaster().Name)).Refusal?.Code
+            Call(AnyNode, node => node.Admin.StepDownAsync(NonMaster().Name)).Refusal?.Code
         );
-        Assert.Equal(
-            RefusalCode.UnknownNode,
-            Call(AnyNode, node => node.Access.StepDownAsync("unknown")).Refusal?.Code
-        );
+        Assert.Equal(RefusalCode.UnknownNode, Call(AnyNode, node => node.Admin.StepDownAsync("unknown")).Refusal?.Code);
     }
 
     [Fact]
@@ -55,8 +52,8 @@ public sealed class ScenarioTests
 
         (bool isFirstDone, bool isSecondDone) = Call(primary, async node =>
         {
-            Task<RoleResult> first = node.Api.Named.StepDownAsync();
-            Task<RoleResult> second = secondary.Node!.Api.Named.StepDownAsync();
+            Task<RoleResult> first = node.Calls.Named.StepDownAsync();
+            Task<RoleResult> second = secondary.Node!.Calls.Named.StepDownAsync();
             return ((await first).IsDone, (await second).IsDone);
         });
 
@@ -83,34 +80,34 @@ public sealed class ScenarioTests
 
         Assert.Equal(
             ReadOutcome.Unavailable,
-            Call(AnyNode, node => node.Access.GetLocalAsync(paused.Name, "key")).Outcome
+            Call(AnyNode, node => node.Admin.GetLocalAsync(paused.Name, "key")).Outcome
         );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.Access.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
+            Call(AnyNode, node => node.Admin.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
         );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.Access.DeleteLocalAsync(paused.Name, "key")).Outcome
+            Call(AnyNode, node => node.Admin.DeleteLocalAsync(paused.Name, "key")).Outcome
         );
         Assert.Equal(
             RefusalCode.Unavailable,
-            Call(AnyNode, node => node.Access.GetKeysAsync(paused.Name, null)).Refusal?.Code
+            Call(AnyNode, node => node.Admin.GetKeysAsync(paused.Name, null)).Refusal?.Code
         );
-        Assert.NotNull(Call(AnyNode, node => node.Access.StepDownAsync(paused.Name)).Doubt);
-        Assert.Null(Call(AnyNode, node => node.Access.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
+        Assert.NotNull(Call(AnyNode, node => node.Admin.StepDownAsync(paused.Name)).Doubt);
+        Assert.Null(Call(AnyNode, node => node.Admin.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
 
         Assert.Equal(
             ReadOutcome.UnknownNode,
-            Call(AnyNode, node => node.Access.GetLocalAsync("unknown", "key")).Outcome
+            Call(AnyNode, node => node.Admin.GetLocalAsync("unknown", "key")).Outcome
         );
         Assert.Equal(
             WriteOutcome.UnknownNode,
-            Call(AnyNode, node => node.Access.PutLocalAsync("unknown", "key", [1], null)).Outcome
+            Call(AnyNode, node => node.Admin.PutLocalAsync("unknown", "key", [1], null)).Outcome
         );
         Assert.Equal(
             RefusalCode.UnknownNode,
-            Call(AnyNode, node => node.Access.GetKeysAsync("unknown", null)).Refusal?.Code
+            Call(AnyNode, node => node.Admin.GetKeysAsync("unknown", null)).Refusal?.Code
         );
     }
 
@@ -145,13 +142,13 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         (SimNode observer, SimNode secondary) = (NonMaster(), _cluster.Masters[1]);
         Assert.True(
-            Call(observer, node => node.Access.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).IsDone
+            Call(observer, node => node.Admin.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).IsDone
         );
         _cluster.RunFor(SettlingTime);
         _cluster.Network.Separate(observer.Name, [secondary.Name]);
 
         MissingMaster missing = Assert.Single(
-            Call(observer, static node => node.Access.GetStatusAsync()).Masters!.Missing
+            Call(observer, static node => node.Admin.GetStatusAsync()).Masters!.Missing
         );
 
         Assert.Equal((secondary.Name, false), (missing.Name, missing.IsInMaintenance));
@@ -227,7 +224,7 @@ public sealed class ScenarioTests
         Put("lost", 1);
         _cluster.RunFor(SettlingTime);
         SimNode third = NonMaster();
-        RoleResult refused = Call(third, node => node.Access.ForceElectionAsync(third.Name, acceptsDataLoss: true));
+        RoleResult refused = Call(third, node => node.Admin.ForceElectionAsync(third.Name, acceptsDataLoss: true));
         Assert.Equal(RefusalCode.NotAllowed, refused.Refusal?.Code);
 
         SimNode[] masters = _cluster.Masters;
@@ -236,14 +233,14 @@ public sealed class ScenarioTests
         Assert.Equal(WriteOutcome.Unavailable, Write("kept", 2).Outcome);
         Assert.Equal(
             RefusalCode.UnknownNode,
-            Call(third, node => node.Access.ForceElectionAsync("unknown", acceptsDataLoss: true)).Refusal?.Code
+            Call(third, node => node.Admin.ForceElectionAsync("unknown", acceptsDataLoss: true)).Refusal?.Code
         );
-        refused = Call(third, node => node.Access.ForceElectionAsync(third.Name, acceptsDataLoss: false));
+        refused = Call(third, node => node.Admin.ForceElectionAsync(third.Name, acceptsDataLoss: false));
         Assert.Equal(RefusalCode.NotAllowed, refused.Refusal?.Code);
         Assert.Contains($"{third.Name} holds", refused.Refusal?.Text, StringComparison.Ordinal);
 
         MasterView before = View;
-        Assert.True(Call(third, node => node.Access.ForceElectionAsync(third.Name, acceptsDataLoss: true)).IsDone);
+        Assert.True(Call(third, node => node.Admin.ForceElectionAsync(third.Name, acceptsDataLoss: true)).IsDone);
         Assert.True(
             View.IsForced && View.Timeline != before.Timeline && View.Primary.Name == third.Name,
             $"{before} -> {View}"
@@ -289,7 +286,7 @@ public sealed class ScenarioTests
         _cluster.StartIfDown(secondary);
         _cluster.RunFor(SettlingTime);
         Assert.True(
-            Call(secondary, node => node.Access.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).IsDone
+            Call(secondary, node => node.Admin.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).IsDone
         );
         Assert.Equal(3, Get("key", secondary));
 
@@ -314,7 +311,7 @@ public sealed class ScenarioTests
         Put("key", 2);
         _cluster.RunFor(TimeSpan.FromMinutes(2));
         Assert.Single(damaged.QuarantinedStores);
-        _ = other.Node!.Api.Peer.ScrubAsync();
+        _ = other.Node!.Calls.Peer.ScrubAsync();
         _cluster.RunFor(TimeSpan.FromMinutes(4));
         Assert.Empty(damaged.QuarantinedStores);
     }
@@ -400,7 +397,7 @@ public sealed class ScenarioTests
         Assert.Null(third.Node!.Availability.Reason);
         Assert.Empty(Missing());
 
-        MissingMaster[] Missing() => Call(third, static node => node.Access.GetStatusAsync()).Masters!.Missing;
+        MissingMaster[] Missing() => Call(third, static node => node.Admin.GetStatusAsync()).Masters!.Missing;
     }
 
     [Fact]
@@ -418,7 +415,7 @@ public sealed class ScenarioTests
         _cluster.StartIfDown(former);
         _cluster.RunFor(SettlingTime);
         Assert.NotNull(former.Node!.Availability.Reason);
-        NodeStatus back = Call(former, static node => node.Access.GetStatusAsync())
+        NodeStatus back = Call(former, static node => node.Admin.GetStatusAsync())
             .Nodes.Single(node => node.Name == former.Name);
         Assert.Equal((NodeRole.Cache, 2L), (back.Role, back.Keys));
     }
@@ -440,7 +437,7 @@ public sealed class ScenarioTests
 
         bool SaysLost(SimNode node)
         {
-            Call(node, static one => one.Access.GetStatusAsync());
+            Call(node, static one => one.Admin.GetStatusAsync());
             return node.Node!.Availability.NoFailoverReason?.Contains("lost the view", StringComparison.Ordinal)
                 == true;
         }
@@ -539,7 +536,7 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         (SimNode primary, SimNode stopped) = (_cluster.Masters[0], _cluster.Masters[1]);
         Assert.True(
-            Call(primary, node => node.Access.StartMaintenanceAsync(stopped.Name, TimeSpan.FromMinutes(10))).IsDone
+            Call(primary, node => node.Admin.StartMaintenanceAsync(stopped.Name, TimeSpan.FromMinutes(10))).IsDone
         );
         Call(stopped, static async node =>
         {
@@ -550,7 +547,7 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
 
         MissingMaster missing = Assert.Single(
-            Call(primary, static node => node.Access.GetStatusAsync()).Masters!.Missing
+            Call(primary, static node => node.Admin.GetStatusAsync()).Masters!.Missing
         );
         Assert.Equal((stopped.Name, true), (missing.Name, missing.IsInMaintenance));
     }

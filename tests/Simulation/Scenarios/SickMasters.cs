@@ -114,7 +114,7 @@ internal sealed class SickMasters
     {
         StartPrograms();
         _primary.Drive.HangsInReads = true;
-        _primary.Scheduler.Post(() => _primary.Node!.Api.Peer.ReadVersionsAsync([new KeyVersion("key", default)]));
+        _primary.Scheduler.Post(() => _primary.Node!.Calls.Peer.ReadVersionsAsync([new KeyVersion("key", default)]));
         AwaitRemoval(_primary, 4 * Second);
         RequireWarning(_primary, "hangs in reads");
         CheckPrograms();
@@ -143,7 +143,7 @@ internal sealed class SickMasters
     {
         _primary.Drive.HangsInListings = true;
         _primary.Scheduler.Post(() =>
-            _primary.Node!.Api.Primary.ListAsync(new ListQuery(Prefix: "", After: null, Limit: 1))
+            _primary.Node!.Calls.Primary.ListAsync(new ListQuery(Prefix: "", After: null, Limit: 1))
         );
         RequireSameView(8 * Second);
         AwaitRemoval(_primary, 4 * Second);
@@ -269,7 +269,7 @@ internal sealed class SickMasters
 
     private void StallOfNewPrimary()
     {
-        _cluster.Call(_primary, static node => node.Access.StepDownAsync(null));
+        _cluster.Call(_primary, static node => node.Admin.StepDownAsync(null));
         _cluster.RunFor(Second);
         MasterView view = _cluster.RequireTwoMasters();
         Pause(0.85 * Second, _secondary);
@@ -380,7 +380,7 @@ internal sealed class SickMasters
 
     private void RequireWarning(SimNode node, string text)
     {
-        PingReply reply = _cluster.Call(node.Name, () => node.Node!.Api.Peer.PingAsync(write: false));
+        PingReply reply = _cluster.Call(node.Name, () => node.Node!.Calls.Peer.PingAsync(write: false));
         string warnings = string.Join("; ", reply.Details.Warnings ?? []);
         _pump.Require(warnings.Contains(text, StringComparison.Ordinal), $"{node.Name} warns only of '{warnings}'");
     }

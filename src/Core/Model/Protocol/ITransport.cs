@@ -15,21 +15,21 @@ public interface ITransport
     /// Returns the node of that name. If no live node has the name, this method or a call on the result throws
     /// <see cref="NodeNotFoundException"/>, and nothing was sent. After any other exception the outcome is unknown.
     /// </summary>
-    NodeApi Node(string node);
+    PeerCalls Node(string node);
 
     /// <summary>
     /// Returns <paramref name="node"/> as it is reached through <paramref name="relay"/>. The relay passes each call on
     /// unchanged, once and directly. Exceptions mean the same as with <see cref="Node"/>.
     /// </summary>
-    NodeApi NodeThrough(string relay, string node);
+    PeerCalls NodeThrough(string relay, string node);
 
     /// <summary>
     /// Makes a call that can be large or slow. It travels as many short calls, so it holds up no other message, and
     /// fails only if one of those gets no reply. Exceptions mean the same as with <see cref="Node"/>.
     /// </summary>
     /// <param name="node">The called node.</param>
-    /// <param name="request">The argument of <see cref="NodeApi.CallAsync"/>.</param>
-    Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request);
+    /// <param name="request">The argument of <see cref="PeerCalls.CallAsync"/>.</param>
+    Task<TReply> CallInChunksAsync<TReply>(PeerCalls node, object request);
 
     /// <summary>Sends a datagram to all other nodes by multicast. It may be lost.</summary>
     void Multicast(ReadOnlySpan<byte> datagram);

@@ -63,7 +63,7 @@ public sealed class ClusterJoinTests
         var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         await FillAsync(store, "a key");
         (Node node, _) = Make(store);
-        PingReply reply = await node.Api.Peer.PingAsync(write: false);
+        PingReply reply = await node.Calls.Peer.PingAsync(write: false);
         PingReply other = reply with { Id = reply.Id with { Name = "z" }, ClusterIdentity = Joined };
 
         ClusterIdentity.Find([reply, other], out string? conflict);
@@ -88,7 +88,7 @@ public sealed class ClusterJoinTests
         await Eventually.TrueAsync(() => store.State.ClusterIdentity == Joined);
 
         MasterView other = pair.View with { Epoch = 9, ClusterIdentity = Former };
-        await node.Api.Peer.AnnounceAsync(other);
+        await node.Calls.Peer.AnnounceAsync(other);
         Assert.Equal(2, node.KnownView!.Epoch);
         Assert.False(ended.Task.IsCompleted);
 

@@ -45,7 +45,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Null((await _node.FindManyLocallyAsync(["a"], long.MaxValue))[0]);
         Assert.NotEqual(
             FetchStatus.NotFound,
-            (await _node.Api.Peer.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status
+            (await _node.Calls.Peer.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status
         );
     }
 
@@ -60,11 +60,11 @@ public sealed class FailingStoreTests : IAsyncLifetime
         _store.FailsReads = true;
         Task asked = who switch
         {
-            "list" => _node.Api.Primary.ListAsync(new ListQuery("", null, 10)),
-            "changes" => _node.Api.Primary.ReadChangesAsync(new ChangesQuery(LogPosition.Zero, TimeSpan.Zero)),
-            "local" => _node.Api.Named.GetLocalAsync("l"),
+            "list" => _node.Calls.Primary.ListAsync(new ListQuery("", null, 10)),
+            "changes" => _node.Calls.Primary.ReadChangesAsync(new ChangesQuery(LogPosition.Zero, TimeSpan.Zero)),
+            "local" => _node.Calls.Named.GetLocalAsync("l"),
             "write" => WriteAsync("b"),
-            _ => _node.Api.Peer.FetchAsync([new FetchRequest("a", TimeSpan.FromSeconds(1))]),
+            _ => _node.Calls.Peer.FetchAsync([new FetchRequest("a", TimeSpan.FromSeconds(1))]),
         };
 
         Assert.IsType<StoreFailedException>(await _failed.Task.WaitAsync(TimeSpan.FromSeconds(10)));
@@ -89,8 +89,8 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Unknown, (await WriteAsync("b")).Outcome);
         Assert.Equal(WriteOutcome.Unavailable, (await WriteAsync("b")).Outcome);
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a")).Outcome);
-        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Api.Peer.PingAsync(write: true));
-        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Api.Named.PutLocalAsync("l", [1], null));
+        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Calls.Peer.PingAsync(write: true));
+        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Calls.Named.PutLocalAsync("l", [1], null));
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a")).Outcome);
         Assert.False(_failed.Task.IsCompleted);
 
@@ -106,22 +106,22 @@ public sealed class FailingStoreTests : IAsyncLifetime
         MasterView alone = _node.KnownView!;
         var learner = new MasterId("l", Guid.NewGuid(), Guid.NewGuid());
         MasterView view = alone with { Epoch = alone.Epoch + 1, Other = learner };
-        await _node.Api.Peer.AnnounceAsync(view);
+        await _node.Calls.Peer.AnnounceAsync(view);
         while (_store.State.View?.Epoch != view.Epoch)
         {
             await Task.Yield();
         }
 
         SyncStartRequest request = new(view, learner, Guid.Empty, LogPosition.Zero, Attempt: 1);
-        Assert.Equal(new Reply<SyncKind>(SyncKind.Full), await _node.Api.SyncSource.StartSyncAsync(request));
+        Assert.Equal(new Reply<SyncKind>(SyncKind.Full), await _node.Calls.SyncSource.StartSyncAsync(request));
 
         _store.FailsWrites = true;
         await WriteAsync("b");
 
-        Assert.True((await _node.Api.SyncSource.StartSyncAsync(request with { Attempt = 2 })).IsRefused);
+        Assert.True((await _node.Calls.SyncSource.StartSyncAsync(request with { Attempt = 2 })).IsRefused);
         Assert.False(
             (
-                await _node.Api.SyncSource.StartStreamAsync(
+                await _node.Calls.SyncSource.StartStreamAsync(
                     new StreamRequest(view, learner, _store.State.Applied, Attempt: 1)
                 )
             ).Value
@@ -134,27 +134,27 @@ public sealed class FailingStoreTests : IAsyncLifetime
     [Fact]
     public async Task An_idle_backup_ends_with_the_node()
     {
-        Reply<Guid> start = await _node.Api.Named.StartOwnBackupAsync();
+        Reply<Guid> start = await _node.Calls.Named.StartOwnBackupAsync();
         Assert.Null(start.Refusal);
-        Assert.NotEmpty((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes!);
+        Assert.NotEmpty((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes!);
         Assert.False(_store.BackupEnded.Task.IsCompleted);
 
         await _node.StopAsync();
 
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes);
+        Assert.Null((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes);
     }
 
     [Fact]
     public async Task A_backup_ends_if_the_disk_fills_up_meanwhile()
     {
-        Reply<Guid> start = await _node.Api.Named.StartOwnBackupAsync();
-        Assert.NotEmpty((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes!);
+        Reply<Guid> start = await _node.Calls.Named.StartOwnBackupAsync();
+        Assert.NotEmpty((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes!);
 
         _store.Space = DiskSpace.Full;
 
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.Api.Named.ReadBackupAsync(start.Value)).Bytes);
+        Assert.Null((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes);
     }
 
     [Fact]
@@ -163,15 +163,15 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Reply<Guid> start = default!;
         for (int i = 0; i < BackupSessions.MaxOpen; i++)
         {
-            start = await _node.Api.Named.StartOwnBackupAsync();
+            start = await _node.Calls.Named.StartOwnBackupAsync();
             Assert.Null(start.Refusal);
         }
 
-        Assert.Equal(RefusalCode.Busy, (await _node.Api.Named.StartOwnBackupAsync()).Refusal?.Code);
-        await _node.Access.EndBackupAsync(start.Node, start.Value);
+        Assert.Equal(RefusalCode.Busy, (await _node.Calls.Named.StartOwnBackupAsync()).Refusal?.Code);
+        await _node.Admin.EndBackupAsync(start.Node, start.Value);
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
-        Assert.Null((await _node.Api.Named.StartOwnBackupAsync()).Refusal);
-        Assert.False(await _node.Api.Named.EndBackupAsync(start.Value));
+        Assert.Null((await _node.Calls.Named.StartOwnBackupAsync()).Refusal);
+        Assert.False(await _node.Calls.Named.EndBackupAsync(start.Value));
     }
 
     private Task<WriteResult> WriteAsync(string key) => _node.WriteAsync(new Write(key, [1])).AsTask();

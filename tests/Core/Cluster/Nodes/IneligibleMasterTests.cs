@@ -24,7 +24,7 @@ public sealed class IneligibleMasterTests
         node.Start();
         await Eventually.TrueAsync(() => node.Role == NodeRole.Primary);
 
-        PingReply reply = await node.Api.Peer.PingAsync(write: false);
+        PingReply reply = await node.Calls.Peer.PingAsync(write: false);
 
         Assert.Equal(
             !isEligible,

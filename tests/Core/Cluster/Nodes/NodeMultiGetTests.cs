@@ -96,10 +96,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     [Fact]
     public async Task While_the_masters_are_missing_the_status_counts_no_cached_keys()
     {
-        ClusterStatus status = await _node.Access.GetStatusAsync(); // the primary answers no ping
+        ClusterStatus status = await _node.Admin.GetStatusAsync(); // the primary answers no ping
 
         Assert.Equal(0, status.Nodes.Single(static node => node.Reachable).Keys);
-        Assert.Equal(1, (await _node.Api.Peer.PingAsync(write: false)).Keys);
+        Assert.Equal(1, (await _node.Calls.Peer.PingAsync(write: false)).Keys);
     }
 
     [Fact]
@@ -118,7 +118,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         MultiGetResult result = await ReadAsync(new ReadOptions(NoStore: true), keys);
         Assert.Equal((83, 83), (result.Entries.Count, result.Next));
         Assert.Equal([256], _pair.FetchCalls);
-        Assert.Equal(0, (await _node.Api.Peer.PingAsync(write: false)).Keys - 1);
+        Assert.Equal(0, (await _node.Calls.Peer.PingAsync(write: false)).Keys - 1);
     }
 
     [Theory]
@@ -412,7 +412,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         await isOnItsWay.Task.WaitAsync(Deadline);
         _store.FailsWrites = true;
         await Assert.ThrowsAsync<StoreFailedException>(() =>
-            _node.Access.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
+            _node.Admin.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
         );
         PrefixDeleteResult result = await deleting.WaitAsync(Deadline);
         Assert.Equal((WriteOutcome.Unknown, 5L), (result.Outcome, result.Deleted));

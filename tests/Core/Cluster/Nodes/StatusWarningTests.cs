@@ -11,7 +11,7 @@ public sealed class StatusWarningTests
     [Fact]
     public async Task A_problem_of_the_cluster_is_named_once()
     {
-        var services = new NodeServices { ClusterWarnings = static () => ["b keeps the restart permit"] };
+        var services = new HostServices { ClusterWarnings = static () => ["b keeps the restart permit"] };
         Assert.Equal(["b keeps the restart permit"], await WarningsOfAsync(services));
     }
 
@@ -22,7 +22,7 @@ public sealed class StatusWarningTests
     public async Task The_advice_for_a_node_that_is_down_depends_on_whether_it_votes(string down, string advice)
     {
         VoterStatus[] voters = [new("a:1", Answers: true, "a"), new("b:1", Answers: false, "b")];
-        var services = new NodeServices
+        var services = new HostServices
         {
             Voters = () => new VoterReport(Number: 1, voters, "a:1"),
             Down = () => [new DownNode(down, DateTimeOffset.UnixEpoch)],
@@ -30,11 +30,11 @@ public sealed class StatusWarningTests
         Assert.Contains(await WarningsOfAsync(services), warning => warning.Contains(advice, StringComparison.Ordinal));
     }
 
-    private static async Task<string[]> WarningsOfAsync(NodeServices services)
+    private static async Task<string[]> WarningsOfAsync(HostServices services)
     {
         await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         Node node = new NodeBuilder(store, new OneNode()) { Services = services }.Build();
-        ClusterStatus status = await node.Access.GetStatusAsync();
+        ClusterStatus status = await node.Admin.GetStatusAsync();
         return status.Warnings!;
     }
 }

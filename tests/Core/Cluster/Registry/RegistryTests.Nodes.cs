@@ -145,16 +145,16 @@ public sealed partial class RegistryTests
             return View;
         }
 
-        public Task<TReply> CallInChunksAsync<TReply>(NodeApi node, object request) =>
+        public Task<TReply> CallInChunksAsync<TReply>(PeerCalls node, object request) =>
             throw new NotSupportedException();
 
-        public NodeApi NodeThrough(string relay, string node) => throw new NotSupportedException();
+        public PeerCalls NodeThrough(string relay, string node) => throw new NotSupportedException();
 
-        public NodeApi Node(string node)
+        public PeerCalls Node(string node)
         {
             IPeer peer = DispatchProxy.Create<IPeer, PeerProxy>();
             ((PeerProxy)(object)peer).Node = _nodes[node];
-            return new NodeApi(peer, Primary: null!, Replica: null!, SyncSource: null!, Named: null!);
+            return new PeerCalls(peer, Primary: null!, Replica: null!, SyncSource: null!, Named: null!);
         }
 
         public void Multicast(ReadOnlySpan<byte> datagram) => throw new NotSupportedException();

@@ -40,7 +40,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
         _node = new NodeBuilder(store, transport)
         {
             Settings = Settings,
-            Services = new NodeServices { Commands = this },
+            Services = new HostServices { Commands = this },
             Time = _time,
         }.Build();
         _node.Start();
@@ -96,7 +96,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
         bool wasAnswered = false;
         _onEvaluated = count =>
         {
-            ping = count == 2 ? _node.Api.Peer.PingAsync(write: false) : ping;
+            ping = count == 2 ? _node.Calls.Peer.PingAsync(write: false) : ping;
             wasAnswered |= count == 10 && ping!.IsCompleted;
         };
 
@@ -118,11 +118,11 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEngine
                 [
                     .. Enumerable
                         .Range(0, Commands)
-                        .Select(_ => _node.Api.Primary.WriteAsync(request, cancellationToken)),
+                        .Select(_ => _node.Calls.Primary.WriteAsync(request, cancellationToken)),
                 ];
             }
         };
-        await _node.Api.Primary.WriteAsync(request, CancellationToken.None);
+        await _node.Calls.Primary.WriteAsync(request, CancellationToken.None);
         return await Task.WhenAll(replies);
     }
 

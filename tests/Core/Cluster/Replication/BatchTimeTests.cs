@@ -22,7 +22,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
     {
         _node = new NodeBuilder(new MemoryStore(Guid.NewGuid(), _time), new OneNode())
         {
-            Services = new NodeServices { Commands = this, CommandThread = this },
+            Services = new HostServices { Commands = this, CommandThread = this },
             Time = _time,
         }.Build();
         _node.Start();
@@ -46,7 +46,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
             _otherWrite = SendAsync(Transaction.Of(new Write("key", [2])));
 
             // The node handles calls in their order, so it has queued the write when it answers the ping.
-            _node.Api.Peer.PingAsync(write: false).GetAwaiter().GetResult();
+            _node.Calls.Peer.PingAsync(write: false).GetAwaiter().GetResult();
         }
 
         return new CommandResult(CommandStatus.Ok, Reply: []);
@@ -90,7 +90,7 @@ public sealed class BatchTimeTests : IAsyncLifetime, ICommandEngine, ICommandThr
         [.. Enumerable.Repeat(new TestCommand(cost), length)];
 
     private Task<WriteReply> SendAsync(WriteRequest request) =>
-        _node.Api.Primary.WriteAsync(new ForwardedWrite(_node.KnownView!.Epoch, request), CancellationToken.None);
+        _node.Calls.Primary.WriteAsync(new ForwardedWrite(_node.KnownView!.Epoch, request), CancellationToken.None);
 
     private sealed record TestCommand(CostClass Class) : Command
     {

@@ -43,7 +43,7 @@ public sealed class CrowdTests : IAsyncLifetime
         _store.CloseGate();
         Task<Reply<ChangesResult>>[] asked =
         [
-            .. Enumerable.Range(0, 200).Select(_ => _node.Api.Primary.ReadChangesAsync(FromTheStart)),
+            .. Enumerable.Range(0, 200).Select(_ => _node.Calls.Primary.ReadChangesAsync(FromTheStart)),
         ];
         await _store.UntilAtGateAsync(1, Deadline);
         await DrainSchedulerAsync();
@@ -70,7 +70,7 @@ public sealed class CrowdTests : IAsyncLifetime
             .. Enumerable
                 .Range(1, Askers)
                 .Select(i =>
-                    _node.Api.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))
+                    _node.Calls.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))
                 ),
         ];
         await _store.UntilAtGateAsync(ChangeReader.MaxReads, Deadline);
@@ -95,7 +95,7 @@ public sealed class CrowdTests : IAsyncLifetime
         Reply<ChangesResult>[] answered = await Task.WhenAll(asked.Take(ChangeReader.MaxReads)).WaitAsync(Deadline);
         Assert.All(answered, static reply => Assert.NotEmpty(reply.Value!.Entries));
         Assert.NotEmpty(
-            (await _node.Api.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero)))
+            (await _node.Calls.Primary.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero)))
                 .Value!
                 .Entries
         );
@@ -108,7 +108,7 @@ public sealed class CrowdTests : IAsyncLifetime
         _store.CloseGate();
         Task<Reply<ListResult>>[] asked =
         [
-            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.Api.Primary.ListAsync(query)),
+            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.Calls.Primary.ListAsync(query)),
         ];
         await _store.UntilAtGateAsync(PrimaryListings.MaxPages, Deadline);
         Reply<ListResult> refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);

@@ -379,7 +379,7 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         (await WatchAsync(since, filter, wait)).Value!;
 
     private Task<Reply<ChangesResult>> WatchAsync(ResumeToken since, ChangeFilter filter, TimeSpan wait = default) =>
-        Node.Api.Primary.ReadChangesAsync(new ChangesQuery(since, wait, filter)).WaitAsync(Deadline);
+        Node.Calls.Primary.ReadChangesAsync(new ChangesQuery(since, wait, filter)).WaitAsync(Deadline);
 
     // Written before the node started, in epoch 1.
     private async Task SeedAsync(params string[] keys)

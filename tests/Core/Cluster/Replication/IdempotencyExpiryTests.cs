@@ -126,7 +126,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         await PassUntilAsync(() => _store.State.Idempotency.Count == 0, TimeSpan.FromMinutes(1));
 
         Task AnnounceAsync(bool isSplitBrain) =>
-            _node.Api.Peer.AnnounceAsync(
+            _node.Calls.Peer.AnnounceAsync(
                 _node.KnownView! with
                 {
                     Epoch = _node.KnownView.Epoch + 1,
@@ -163,13 +163,13 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
             ["k", "n"],
             (await _node.ListAsync(new ListQuery("", null, 10))).Value!.Keys.Select(static key => key.Key)
         );
-        Assert.Equal(["k", "n"], (await _node.Access.GetKeysAsync(null, null)).Value!.Keys);
+        Assert.Equal(["k", "n"], (await _node.Admin.GetKeysAsync(null, null)).Value!.Keys);
         Assert.Equal(2, (await _node.ListAsync(new ListQuery("", null, 10, Fields: ListFields.Count))).Value!.Count);
-        Assert.Equal(2, (await _node.Api.Peer.PingAsync(write: false)).Keys);
+        Assert.Equal(2, (await _node.Calls.Peer.PingAsync(write: false)).Keys);
 
         MasterView view = _node.KnownView!;
         var request = new InvalidationRequest(view.Epoch, false, view.Timeline, new LogPosition(view.Epoch, 1));
-        InvalidationPage told = (await _node.Api.Primary.GetInvalidationsAsync(request)).Value!.Page;
+        InvalidationPage told = (await _node.Calls.Primary.GetInvalidationsAsync(request)).Value!.Page;
         Assert.True(told.IsComplete);
         Assert.False(told.RequiresReset);
         Assert.Equal(_store.State.Applied, told.Through);

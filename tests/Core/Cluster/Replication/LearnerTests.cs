@@ -99,12 +99,12 @@ public sealed class LearnerTests
         var start = new LogPosition(1, 1);
         var notice = new ReplicateRequest(view, node.Id, Batch: null, start);
         await Eventually.TrueAsync("the node is the secondary", async () =>
-            (await node.Api.Replica.ReplicateAsync(notice)).Persisted == start
+            (await node.Calls.Replica.ReplicateAsync(notice)).Persisted == start
         );
         Entry task = At(SystemKeys.OfTask((TaskKind)9, "1"), 2);
 
         var batch = new Batch(start, [task], DateTimeOffset.UnixEpoch);
-        ReplicateReply reply = await node.Api.Replica.ReplicateAsync(notice with { Batch = batch });
+        ReplicateReply reply = await node.Calls.Replica.ReplicateAsync(notice with { Batch = batch });
 
         Assert.Equal(new ReplicateReply(Persisted: null, view), reply);
         Assert.Equal(1, CountRefusals());
@@ -113,7 +113,7 @@ public sealed class LearnerTests
         transport.OnStart = _ => SyncKind.Changes;
         transport.OnChanges = _ => Changes(2, 2, task);
         transport.View = view with { Epoch = 3, OtherInSync = false };
-        await node.Api.Replica.ReplicateAsync(notice with { View = transport.View });
+        await node.Calls.Replica.ReplicateAsync(notice with { View = transport.View });
         await Eventually.TrueAsync(() => CountRefusals() == 2);
         Assert.Equal(start, store.State.Last);
 

@@ -180,11 +180,11 @@ public sealed class MultiGetTests : IAsyncLifetime
         [
             .. Enumerable
                 .Range(0, PrimaryReads.MaxSnapshots)
-                .Select(_ => _node.Api.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
+                .Select(_ => _node.Calls.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
         ];
         Assert.Equal(
             RefusalCode.Busy,
-            (await _node.Api.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Refusal?.Code
+            (await _node.Calls.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Refusal?.Code
         );
         Assert.Equal(PrimaryReads.MaxSnapshots, _store.AtGate);
         _store.Gate.SetResult();
@@ -193,7 +193,7 @@ public sealed class MultiGetTests : IAsyncLifetime
         [
             .. Enumerable
                 .Range(0, 4 * PrimaryReads.MaxSnapshots)
-                .Select(_ => _node.Api.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
+                .Select(_ => _node.Calls.Primary.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
         ];
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply => Assert.Null(reply.Refusal));
     }

@@ -101,7 +101,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     public async Task A_page_for_another_epoch_deletes_nothing()
     {
         await PutAsync(["p/1"]);
-        PrefixDeleteReply reply = await _node.Api.Primary.DeletePrefixPageAsync(
+        PrefixDeleteReply reply = await _node.Calls.Primary.DeletePrefixPageAsync(
             new PrefixDeleteRequest(_node.KnownView!.Epoch + 1, "p/", null, 10)
         );
         Assert.Equal((WriteOutcome.NotPrimary, 0), (reply.Status, reply.Deleted));

@@ -100,14 +100,14 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1);
         LogPosition written = (await WriteAsync(node, "key", 1)).Version;
 
-        Reply<ChangesResult> over = await node.Api.Primary.ReadChangesAsync(
+        Reply<ChangesResult> over = await node.Calls.Primary.ReadChangesAsync(
             new ChangesQuery(new LogPosition(written.Epoch - 1, written.Sequence + 1000), TimeSpan.Zero)
         );
-        Reply<ChangesResult> ahead = await node.Api.Primary.ReadChangesAsync(
+        Reply<ChangesResult> ahead = await node.Calls.Primary.ReadChangesAsync(
             new ChangesQuery(written with { Sequence = written.Sequence + 1000 }, TimeSpan.Zero)
         );
 
-        Reply<ChangesResult> lost = await node.Api.Primary.ReadChangesAsync(
+        Reply<ChangesResult> lost = await node.Calls.Primary.ReadChangesAsync(
             new ChangesQuery(new LogPosition(written.Epoch + 1000, 1), TimeSpan.Zero)
         );
 
@@ -123,7 +123,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1, maxStaleness: TimeSpan.FromHours(1));
         await WriteAsync(node, "key", 1);
 
-        WriteResult result = await node.Api.Named.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
+        WriteResult result = await node.Calls.Named.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
 
         Assert.Equal(WriteOutcome.Created, result.Outcome);
     }

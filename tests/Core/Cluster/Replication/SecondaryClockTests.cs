@@ -52,13 +52,13 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     {
         await StartAsync(sendsClock: true);
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("key")).Outcome);
-        Assert.Equal(ReadOutcome.Found, (await _node.Api.Named.GetLocalAsync("key")).Outcome);
+        Assert.Equal(ReadOutcome.Found, (await _node.Calls.Named.GetLocalAsync("key")).Outcome);
 
         Assert.Equal(TimeSpan.FromSeconds(Seconds), (await _node.GetAsync("key")).RemainingTimeToLive);
 
         _time.Advance(TimeSpan.FromSeconds(Seconds - 1));
         Assert.Equal(TimeSpan.FromSeconds(1), (await _node.GetAsync("key")).RemainingTimeToLive);
-        FetchReply? fetched = (await _node.Api.Peer.FetchAsync([new FetchRequest("key", TimeSpan.FromHours(1))]))[0];
+        FetchReply? fetched = (await _node.Calls.Peer.FetchAsync([new FetchRequest("key", TimeSpan.FromHours(1))]))[0];
         Assert.Equal((FetchStatus.Found, TimeSpan.FromSeconds(1)), (fetched?.Status, fetched?.RemainingTimeToLive));
         Assert.Empty(_pair.Fetches);
 
@@ -75,7 +75,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         Assert.Equal(ReadOutcome.NotFound, (await _node.GetAsync("key")).Outcome);
 
         Assert.Single(_pair.Fetches);
-        Assert.Equal(ReadOutcome.Unavailable, (await _node.Api.Named.GetLocalAsync("key")).Outcome);
+        Assert.Equal(ReadOutcome.Unavailable, (await _node.Calls.Named.GetLocalAsync("key")).Outcome);
     }
 
     private async Task StartAsync(bool sendsClock)
@@ -99,6 +99,6 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         await Eventually.TrueAsync(() => hasPolled);
 
         // The node answers this read after its first poll.
-        await _node.Api.Named.GetLocalAsync("key");
+        await _node.Calls.Named.GetLocalAsync("key");
     }
 }

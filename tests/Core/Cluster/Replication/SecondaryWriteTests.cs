@@ -57,7 +57,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
             [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))],
             DateTimeOffset.UnixEpoch
         );
-        ReplicateReply reply = await _node.Api.Replica.ReplicateAsync(
+        ReplicateReply reply = await _node.Calls.Replica.ReplicateAsync(
             new ReplicateRequest(view, _node.Id, _batch, start)
         );
         Assert.Equal(_batch.Last, reply.Persisted);
@@ -82,11 +82,11 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         _pair.OnWrite = _ => new WriteReply(
             new(WriteOutcome.Created, written.Version, Node: "", Timeline: _pair.View!.Timeline, IsReplay: isReplay)
         );
-        Assert.Null((await _node.Api.Named.GetLocalAsync(written.Key)).Entry);
+        Assert.Null((await _node.Calls.Named.GetLocalAsync(written.Key)).Entry);
 
         Assert.Equal(WriteOutcome.Created, (await WriteAsync()).Outcome);
 
-        Assert.Equal(written.Version, (await _node.Api.Named.GetLocalAsync(written.Key)).Entry?.Version);
+        Assert.Equal(written.Version, (await _node.Calls.Named.GetLocalAsync(written.Key)).Entry?.Version);
         Assert.Empty(_pair.Fetches);
     }
 

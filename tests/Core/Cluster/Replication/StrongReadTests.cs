@@ -98,7 +98,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     {
         await StartAsync(withSecondary: true);
 
-        await _node.Api.Peer.AnnounceAsync(_pair.View! with { Epoch = 3 });
+        await _node.Calls.Peer.AnnounceAsync(_pair.View! with { Epoch = 3 });
 
         Assert.False(_node.GetAsync("key", Strong).AsTask().IsCompleted);
     }
@@ -130,17 +130,19 @@ public sealed class StrongReadTests : IAsyncLifetime
         else
         {
             _time.Advance(TimeSpan.FromMinutes(1));
-            Assert.True((await _node.Api.Replica.ConfirmEpochAsync(new ConfirmRequest(asSecondary, _node.Id))).Granted);
+            Assert.True(
+                (await _node.Calls.Replica.ConfirmEpochAsync(new ConfirmRequest(asSecondary, _node.Id))).Granted
+            );
         }
 
-        await _node.Api.Peer.AnnounceAsync(new MasterView(3, _timeline, _node.Id, Other: null, OtherInSync: false));
+        await _node.Calls.Peer.AnnounceAsync(new MasterView(3, _timeline, _node.Id, Other: null, OtherInSync: false));
         await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
         Task<WriteResult> write = _node.WriteAsync(new Write("key", [2])).AsTask();
-        Task<Reply<Guid>> backup = _node.Api.Named.StartOwnBackupAsync();
+        Task<Reply<Guid>> backup = _node.Calls.Named.StartOwnBackupAsync();
 
         Assert.False(await AnswersAsPrimaryAsync());
         Assert.False(write.IsCompleted);
-        PrefixDeleteReply delete = await _node.Api.Primary.DeletePrefixPageAsync(
+        PrefixDeleteReply delete = await _node.Calls.Primary.DeletePrefixPageAsync(
             new PrefixDeleteRequest(3, "none", null, Limit: 1)
         );
         Assert.Equal(WriteOutcome.NotPrimary, delete.Status);
@@ -187,7 +189,7 @@ public sealed class StrongReadTests : IAsyncLifetime
         _store.BeforeTryRead = () =>
         {
             _pair.View = new MasterView(3, _timeline, _pair.Primary, _node.Id, OtherInSync: false);
-            _ = _node.Api.Peer.AnnounceAsync(_pair.View);
+            _ = _node.Calls.Peer.AnnounceAsync(_pair.View);
             Assert.True(SpinWait.SpinUntil(() => _node.Role == NodeRole.Learner, Deadline));
         };
 
@@ -215,7 +217,7 @@ public sealed class StrongReadTests : IAsyncLifetime
 
     private async Task<bool> AnswersAsPrimaryAsync()
     {
-        FetchReply?[] replies = await _node.Api.Peer.FetchAsync([
+        FetchReply?[] replies = await _node.Calls.Peer.FetchAsync([
             new FetchRequest("key", TimeSpan.Zero, IsStrong: true),
         ]);
         return replies[0]!.Status == FetchStatus.Found;

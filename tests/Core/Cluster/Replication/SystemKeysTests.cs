@@ -100,7 +100,7 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
         async Task<InvalidationPage> FollowAsync(LogPosition since) =>
             (
-                await Running.Api.Primary.GetInvalidationsAsync(
+                await Running.Calls.Primary.GetInvalidationsAsync(
                     new InvalidationRequest(view.Epoch, false, view.Timeline, since)
                 )
             )

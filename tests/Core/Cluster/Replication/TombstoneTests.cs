@@ -31,7 +31,7 @@ public sealed class TombstoneTests : IAsyncLifetime
         _node = new NodeBuilder(store, _transport) { Settings = Settings, Time = _time }.Build();
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("key", [1]))).Outcome);
-        await _node.Api.Peer.AnnounceAsync(
+        await _node.Calls.Peer.AnnounceAsync(
             _node.KnownView! with
             {
                 Epoch = _node.KnownView.Epoch + 1,
@@ -47,8 +47,10 @@ public sealed class TombstoneTests : IAsyncLifetime
     {
         MasterView view = _node.KnownView!;
         var start = new SyncStartRequest(view, _learner, Guid.Empty, LogPosition.Zero, Attempt: 1);
-        Assert.Equal(new Reply<SyncKind>(SyncKind.Full), await _node.Api.SyncSource.StartSyncAsync(start));
-        KeyPage page = (await _node.Api.SyncSource.ReadPageAsync(new SyncPageRequest(view, _learner, null, 0))).Value!;
+        Assert.Equal(new Reply<SyncKind>(SyncKind.Full), await _node.Calls.SyncSource.StartSyncAsync(start));
+        KeyPage page = (
+            await _node.Calls.SyncSource.ReadPageAsync(new SyncPageRequest(view, _learner, null, 0))
+        ).Value!;
         Assert.Equal(WriteOutcome.Deleted, (await _node.WriteAsync(new Write("key", null))).Outcome);
 
         Assert.True(await ChangesAfterAsync(TimeSpan.FromHours(2), page));
@@ -59,7 +61,7 @@ public sealed class TombstoneTests : IAsyncLifetime
         {
             _time.Advance(more);
             await _node.CollectTombstonesAsync();
-            Reply<ChangePage> reply = await _node.Api.SyncSource.ReadSyncChangesAsync(
+            Reply<ChangePage> reply = await _node.Calls.SyncSource.ReadSyncChangesAsync(
                 new SyncChangesRequest(view, _learner, first.Applied.Sequence)
             );
             Assert.Equal(reply.Value is null, reply.Refusal?.Code == RefusalCode.Gone);

@@ -39,7 +39,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await first.StopAsync();
 
         Node second = Make();
-        await second.Api.Peer.AnnounceAsync(
+        await second.Calls.Peer.AnnounceAsync(
             remembered with
             {
                 Epoch = remembered.Epoch + 1,
@@ -73,7 +73,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         Task blocked = Task.Factory.StartNew(queued.Wait, CancellationToken.None, TaskCreationOptions.None, _scheduler);
 
         ValueTask<WriteResult> write = _node.WriteAsync(new Write("second", [2]));
-        Task announced = _node.Api.Peer.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView!.Epoch + 1 });
+        Task announced = _node.Calls.Peer.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView!.Epoch + 1 });
         queued.Set();
         await blocked;
         await announced;
@@ -99,7 +99,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         MasterView view = _node.KnownView!;
         int reads = _store.Reads.Headers;
         Task<WriteReply> WriteAsync(Write write) =>
-            _node.Api.Primary.WriteAsync(new ForwardedWrite(view.Epoch, new Transaction([write], [])));
+            _node.Calls.Primary.WriteAsync(new ForwardedWrite(view.Epoch, new Transaction([write], [])));
         Task<WriteReply> earlier = WriteAsync(new Write("first", [2]));
         await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 1);
         Task<WriteReply>[] touches =
@@ -116,7 +116,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await Eventually.TrueAsync(() => _store.Reads.Headers == reads + 2);
 
         var successor = new MasterId("b", Guid.NewGuid(), Guid.NewGuid());
-        await _node.Api.Peer.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });
+        await _node.Calls.Peer.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });
         second.SetResult();
 
         WriteReply[] replies = await Task.WhenAll(touches).WaitAsync(TimeSpan.FromSeconds(20));

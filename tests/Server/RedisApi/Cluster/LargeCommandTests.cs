@@ -323,7 +323,7 @@ public sealed class LargeCommandTests
             for (int second = 0; second < seconds; second++)
             {
                 time.AdvanceSeconds(1);
-                await server.Node.Api.Peer.PingAsync(write: false);
+                await server.Node.Calls.Peer.PingAsync(write: false);
             }
         }
     }

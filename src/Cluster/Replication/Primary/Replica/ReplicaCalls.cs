@@ -29,7 +29,7 @@ internal sealed class ReplicaCalls(
     public bool IsSilent { get; private set; }
 
     /// <summary>Returns the reply, or null if none came within the reply timeout and the grace period.</summary>
-    public async Task<T?> CallAsync<T>(Func<NodeApi, Task<T>> call, TimeSpan gracePeriod = default)
+    public async Task<T?> CallAsync<T>(Func<PeerCalls, Task<T>> call, TimeSpan gracePeriod = default)
         where T : class
     {
         string peer = view.Other!.Name;

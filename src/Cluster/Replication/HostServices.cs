@@ -5,7 +5,7 @@ using Diststore.Core.Model.Configuration;
 namespace Diststore.Cluster.Replication;
 
 /// <summary>The optional services that a node gets from its host.</summary>
-public sealed record NodeServices
+public sealed record HostServices
 {
     /// <summary>
     /// Evaluates commands while this node is the primary. Only a node that gets no commands may lack it.

@@ -7,7 +7,7 @@ using static Diststore.Silo.Tests.Configuration.Tokens;
 namespace Diststore.Silo.Tests.Configuration;
 
 /// <summary>The functions that decide which saved copies of the configuration count.</summary>
-public sealed class FoundingTests
+public sealed class ConfigurationBootstrapTests
 {
     private static readonly ClusterConfiguration Founded = ClusterConfiguration.Empty.Apply(FileWith("admin", "old"));
     private static readonly ClusterConfiguration WithShop = Founded.Apply(Create("shop"));
@@ -16,27 +16,33 @@ public sealed class FoundingTests
     public void A_surviving_copy_overrules_a_second_founding()
     {
         ClusterConfiguration own = At(WithShop.Apply(Revoke("old")), generation: 1, number: 5);
-        ClusterConfiguration repaired = Founding.Reconcile(At(Founded, generation: 2, number: 0), own);
+        ClusterConfiguration repaired = ConfigurationBootstrap.Reconcile(At(Founded, generation: 2, number: 0), own);
 
         Assert.Equal(["admin", "shop"], repaired.Names());
         Assert.Equal(new ConfigurationVersion(Generation: 2, Number: 6), repaired.Version);
-        Assert.Same(repaired, Founding.Reconcile(repaired, own));
-        Assert.Same(repaired, Founding.Reconcile(repaired, repaired with { }));
+        Assert.Same(repaired, ConfigurationBootstrap.Reconcile(repaired, own));
+        Assert.Same(repaired, ConfigurationBootstrap.Reconcile(repaired, repaired with { }));
     }
 
     [Fact]
     public void A_copy_that_was_never_changed_overrules_a_second_founding_only_if_it_differs()
     {
         ClusterConfiguration again = At(Founded, generation: 2, number: 0);
-        Assert.Contains("shop", Founding.Reconcile(again, At(WithShop, generation: 1, number: 0)).Names());
-        Assert.Same(again, Founding.Reconcile(again, At(Founded, generation: 1, number: 0)));
+        Assert.Contains(
+            "shop",
+            ConfigurationBootstrap.Reconcile(again, At(WithShop, generation: 1, number: 0)).Names()
+        );
+        Assert.Same(again, ConfigurationBootstrap.Reconcile(again, At(Founded, generation: 1, number: 0)));
     }
 
     [Fact]
     public void An_open_copy_never_opens_a_cluster()
     {
         ClusterConfiguration stored = At(Founded, generation: 1, number: 0);
-        Assert.Same(stored, Founding.Reconcile(stored, At(ClusterConfiguration.Empty, generation: 1, number: 9)));
+        Assert.Same(
+            stored,
+            ConfigurationBootstrap.Reconcile(stored, At(ClusterConfiguration.Empty, generation: 1, number: 9))
+        );
     }
 
     [Theory]
@@ -44,7 +50,7 @@ public sealed class FoundingTests
     [InlineData(7, 5)]
     public void The_revocations_of_both_sides_count_even_for_tokens_that_the_other_never_had(long stored, long own)
     {
-        ClusterConfiguration united = Founding.Reconcile(
+        ClusterConfiguration united = ConfigurationBootstrap.Reconcile(
             At(Founded.Apply(Revoke("one")), generation: 1, stored),
             At(Founded.Apply(Revoke("other")), generation: 1, own)
         );
@@ -56,8 +62,8 @@ public sealed class FoundingTests
     public void A_write_back_does_not_beat_a_later_change_that_only_a_third_node_has()
     {
         ClusterConfiguration stored = At(Founded, generation: 1, number: 20);
-        stored = Founding.Reconcile(stored, At(Founded.Apply(Revoke("old")), generation: 1, number: 10));
-        stored = Founding.Reconcile(stored, At(WithShop, generation: 1, number: 30));
+        stored = ConfigurationBootstrap.Reconcile(stored, At(Founded.Apply(Revoke("old")), generation: 1, number: 10));
+        stored = ConfigurationBootstrap.Reconcile(stored, At(WithShop, generation: 1, number: 30));
         Assert.Equal(["admin", "shop"], stored.Names());
     }
 
@@ -67,7 +73,7 @@ public sealed class FoundingTests
         string[] ids = [.. Enumerable.Range(0, ClusterConfiguration.MaxRevoked + 1).Select(static i => $"{i:x8}")];
         ClusterConfiguration stored = At(WithShop with { Revoked = ids[1..] }, generation: 1, number: 9);
         ClusterConfiguration own = At(Founded with { Revoked = ids[..^1] }, generation: 1, number: 8);
-        Assert.Same(stored, Founding.Reconcile(stored, own));
+        Assert.Same(stored, ConfigurationBootstrap.Reconcile(stored, own));
     }
 
     [Theory]
@@ -90,8 +96,10 @@ public sealed class FoundingTests
         var saved = new SavedConfiguration(copy, Origin(join));
         ClusterConfiguration stored = At(Founded, generation: 2, number: 0);
 
-        Assert.Equal(counts, Founding.IsOfCluster(saved, stored, ["a", "b"]));
-        Assert.False(Founding.IsOfCluster(saved with { Origin = Origin(join, isStandalone: true) }, stored, ["a"]));
+        Assert.Equal(counts, ConfigurationBootstrap.IsOfCluster(saved, stored, ["a", "b"]));
+        Assert.False(
+            ConfigurationBootstrap.IsOfCluster(saved with { Origin = Origin(join, isStandalone: true) }, stored, ["a"])
+        );
     }
 
     [Theory]
@@ -103,16 +111,18 @@ public sealed class FoundingTests
         FoundingOffer member = Offer("a", At(WithShop, generation: 1, number: 5), Origin("a,b,c"));
         FoundingOffer stranger = Offer("b", At(Founded, generation: 2, number: 9), Origin(join, isStandalone));
 
-        string reason = Assert.Throws<ConfigurationException>(() => Founding.Decide([member, stranger])).Message;
+        string reason = Assert
+            .Throws<ConfigurationException>(() => ConfigurationBootstrap.Decide([member, stranger]))
+            .Message;
         Assert.Contains("/a/file at a, /b/file at b", reason);
         FoundingOffer equal = stranger with { Saved = At(WithShop, generation: 2, number: 9) };
-        Assert.Contains("shop", Founding.Decide([member, equal]).Names());
+        Assert.Contains("shop", ConfigurationBootstrap.Decide([member, equal]).Names());
     }
 
     [Fact]
     public void A_founding_does_not_stop_at_the_outdated_copy_of_a_member_or_at_an_open_trial()
     {
-        ClusterConfiguration first = Founding.Decide([
+        ClusterConfiguration first = ConfigurationBootstrap.Decide([
             Offer("a", At(Founded, generation: 1, number: 5), Origin("a,b,c")),
             Offer("b", At(WithShop, generation: 2, number: 7), Origin("b")),
             Offer("c", At(ClusterConfiguration.Empty, generation: 3, number: 9), Origin("", isStandalone: true)),

@@ -12,9 +12,9 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Grains;
 
 /// <summary>Passes the calls between nodes on: to this silo's node, or, in a relay, to another node.</summary>
-internal abstract class NodeApiGrain : Grain, INodeApiGrain
+internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
 {
-    protected abstract NodeApi Target { get; }
+    protected abstract PeerCalls Target { get; }
 
     public abstract Task<Chunk> ExchangeChunkAsync(Chunk chunk);
 

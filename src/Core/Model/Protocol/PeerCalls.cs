@@ -3,10 +3,10 @@ using Diststore.Core.Model.Commands;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>All calls that nodes can make to one node, by the role in which it answers them. Thread-safe.</summary>
-public sealed record NodeApi(IPeer Peer, IPrimary Primary, IReplica Replica, ISyncSource SyncSource, INamedNode Named)
+public sealed record PeerCalls(IPeer Peer, IPrimary Primary, IReplica Replica, ISyncSource SyncSource, INamedNode Named)
 {
     /// <summary>Returns the calls of an object that has them all, such as a reference to a grain.</summary>
-    public static NodeApi Of<T>(T node)
+    public static PeerCalls Of<T>(T node)
         where T : IPeer, IPrimary, IReplica, ISyncSource, INamedNode => new(node, node, node, node, node);
 
     /// <summary>Makes one of the three calls that can be large. The type of the request selects it.</summary>

@@ -11,7 +11,7 @@ namespace Diststore.Contracts;
 /// interface too. Gateways may not call this interface.
 /// </summary>
 [Alias("diststore.IActivityGrain")]
-public interface IStatsGrain : IGrainWithStringKey
+public interface IMonitorGrain : IGrainWithStringKey
 {
     /// <summary>Returns the statistics of this node, and those that gateways have reported to it.</summary>
     [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]

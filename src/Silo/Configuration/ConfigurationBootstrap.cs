@@ -23,7 +23,7 @@ public sealed record FoundingOffer(
 );
 
 /// <summary>Chooses a configuration if the voters have none: in a new cluster, and after they were lost.</summary>
-internal static class Founding
+internal static class ConfigurationBootstrap
 {
     /// <summary>Returns the newest saved configuration, or else that of the settings.</summary>
     /// <param name="offers">The offers of all nodes of <c>Cluster:Join</c>. So each node decides the same.</param>

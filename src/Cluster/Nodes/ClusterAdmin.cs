@@ -15,7 +15,7 @@ namespace Diststore.Cluster.Nodes;
 /// Handles the requests of operators, and those in which a user names a node. Passes each of the latter to the named
 /// node. Without a name, this node handles the request itself. Thread-safe.
 /// </summary>
-internal sealed class NodeAccess(
+internal sealed class ClusterAdmin(
     Node owner,
     NodeContext context,
     INamedNode self,
@@ -23,7 +23,7 @@ internal sealed class NodeAccess(
     PrimaryLocator locator,
     RoleChanges roleChanges,
     StatusReporter status
-) : INodeAccess
+) : IClusterAdmin
 {
     private const int MaxRunningCalls = 4;
     private const int MaxWaitingCalls = 1024;
