@@ -36,10 +36,11 @@ internal sealed partial class CallerFilter(
 
     private const int MaxLoggedMethods = 100;
 
-    private static readonly FrozenSet<MethodInfo> OperatorCalls = new[] { typeof(INodeGrain), typeof(INamedNode) }
+    // The calls that a gateway may make, with true for those that need an administrator's access token. One table
+    // answers both questions, so a call that moves to an unlisted interface is refused.
+    private static readonly FrozenDictionary<MethodInfo, bool> GatewayCalls = new[] { typeof(INodeGrain), typeof(INamedNode), typeof(IMembersGrain) }
         .SelectMany(static type => type.GetMethods())
-        .Where(static call => call.IsDefined(typeof(OperatorCallAttribute)))
-        .ToFrozenSet();
+        .ToFrozenDictionary(static call => call, static call => call.IsDefined(typeof(OperatorCallAttribute)));
 
     private readonly Counter<long>? _refusedCalls = CreateCounter(meters, settings.Name);
 
@@ -58,7 +59,7 @@ internal sealed partial class CallerFilter(
             return Refuse(context);
         }
 
-        if (isGateway && IsOperatorCall(context) && !IsAdmin(authorization))
+        if (isGateway && GatewayCalls.GetValueOrDefault(context.InterfaceMethod) && !IsAdmin(authorization))
         {
             return RefuseToken();
         }
@@ -87,8 +88,8 @@ internal sealed partial class CallerFilter(
             return false;
         }
 
-        Type calledInterface = context.InterfaceMethod.DeclaringType!;
-        return IsGatewayInterface(calledInterface) || IsOrleansClientInterface(calledInterface);
+        MethodInfo call = context.InterfaceMethod;
+        return GatewayCalls.ContainsKey(call) || IsOrleansClientInterface(call.DeclaringType!);
     }
 
     private static bool MayNodeCall(IIncomingGrainCallContext context)
@@ -101,9 +102,6 @@ internal sealed partial class CallerFilter(
         return true;
     }
 
-    private static bool IsGatewayInterface(Type type) =>
-        type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain);
-
     // A gateway is an Orleans client, and Orleans itself calls these interfaces from every client.
     private static bool IsOrleansClientInterface(Type type) =>
         type.FullName == OrleansInternals.ManifestInterface
@@ -112,9 +110,6 @@ internal sealed partial class CallerFilter(
 
     private static bool IsAnnouncement(IIncomingGrainCallContext context) =>
         context.InterfaceMethod.DeclaringType == typeof(IPeer) && context.MethodName == nameof(IPeer.AnnounceAsync);
-
-    private static bool IsOperatorCall(IIncomingGrainCallContext context) =>
-        OperatorCalls.Contains(context.InterfaceMethod);
 
     private static Task RefuseToken() =>
         Task.FromException(
