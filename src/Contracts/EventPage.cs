@@ -6,7 +6,7 @@ namespace Diststore.Contracts;
 /// <param name="Log">The id of the node's event log. It changes when the process restarts.</param>
 /// <param name="Through">
 /// The revision of the event log: a counter that rises as the node stores events. Pass this number as <c>after</c> to
-/// <see cref="IPeerGrain.ReadEventsAsync"/> to get the next page.
+/// <see cref="IMonitorGrain.ReadEventsAsync"/> to get the next page.
 /// </param>
 /// <param name="Events">The events, in any order.</param>
 [GenerateSerializer, Immutable, Alias("diststore.eventpage")]

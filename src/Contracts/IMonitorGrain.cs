@@ -7,10 +7,10 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// Provides the statistics of a node to other nodes. The grain that implements <see cref="INodeGrain"/> implements this
-/// interface too. Gateways may not call this interface.
+/// Provides the statistics and events of a node to other nodes. The grain that implements <see cref="IAdminGrain"/>
+/// implements this interface too. Gateways may not call this interface.
 /// </summary>
-[Alias("diststore.IActivityGrain")]
+[Alias("diststore.IMonitorGrain")]
 public interface IMonitorGrain : IGrainWithStringKey
 {
     /// <summary>Returns the statistics of this node, and those that gateways have reported to it.</summary>
@@ -29,6 +29,17 @@ public interface IMonitorGrain : IGrainWithStringKey
     /// </summary>
     [Alias("Confirm"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Confirmation[]> ConfirmAsync(ConfigurationVersion version);
+
+    /// <summary>Adds the caller's new events to this node's event log.</summary>
+    [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
+    Task AddEventsAsync(ClusterEvent[] events);
+
+    /// <summary>
+    /// Returns the events after a revision of this node's event log. If <paramref name="log"/> is not the id of that
+    /// event log, the node has restarted since the caller's last page. The result then has all events.
+    /// </summary>
+    [Alias("ReadEvents"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<EventPage> ReadEventsAsync(Guid log, long after);
 }
 
 /// <summary>Says whether a process uses a version of the configuration.</summary>

@@ -1,9 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
@@ -11,12 +9,12 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// The grain of a node, as gateways call it. The grain key is the node's name, and the grain runs only in the silo of
-/// that name. While the node shuts down, the methods of this interface throw <see cref="NodeNotFoundException"/>
-/// without any effect, and the gateway can call another node.
+/// The requests of clients, as gateways pass them to a node. The grain key is the node's name, and the grain runs only
+/// in the silo of that name. While the node shuts down, a call that another node can answer may throw
+/// <see cref="NodeNotFoundException"/> without any effect. The gateway then calls another node.
 /// </summary>
 [Alias("diststore.INodeGrain")]
-public interface INodeGrain : IGrainWithStringKey, INamedNode
+public interface INodeGrain : IGrainWithStringKey, INodeEntries
 {
     /// <summary>
     /// Reads replicated keys that this node can serve without calling others. A key's result is null if the node cannot
@@ -79,80 +77,4 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// <summary>Lists keys in order.</summary>
     [Alias("List")]
     Task<Reply<ListResult>> ListAsync(ListQuery query);
-
-    /// <summary>Starts a backup on a master.</summary>
-    [Alias("StartBackup"), OperatorCall]
-    Task<Reply<Guid>> StartBackupAsync();
-
-    /// <summary>Returns the cluster's status, as this node sees it.</summary>
-    [Alias("GetStatus")]
-    Task<ClusterStatus> GetStatusAsync();
-
-    /// <summary>Returns the statistics of the cluster.</summary>
-    [Alias("GetActivity")]
-    Task<ClusterStats> GetStatsAsync();
-
-    /// <summary>Returns the keys with the most requests.</summary>
-    [Alias("GetHotKeys")]
-    Task<HotKeys> GetHotKeysAsync();
-
-    /// <summary>
-    /// Reports the state of a gateway. For a while, the node includes the report in the replies of
-    /// <see cref="IMonitorGrain.ReadStatsAsync"/>. Returns false if the node has the reports of too many gateways.
-    /// </summary>
-    [Alias("ReportGateway")]
-    Task<bool> ReportStatsAsync(GatewayReport report);
-
-    /// <summary>
-    /// Starts the maintenance of a master. If the master stops within <paramref name="time"/>, it gets a restart grace.
-    /// </summary>
-    [Alias("Maintain"), OperatorCall]
-    Task<RoleResult> MaintainAsync(string node, TimeSpan time);
-
-    /// <summary>Makes a node the primary of a new timeline.</summary>
-    [Alias("ForceElection"), OperatorCall]
-    Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss);
-
-    /// <summary>Changes the cluster's access tokens or settings.</summary>
-    [Alias("ChangeConfiguration"), OperatorCall]
-    Task<ConfigurationResult> ChangeConfigurationAsync(ConfigurationChange change);
-
-    /// <summary>Returns the latest events of the cluster.</summary>
-    [Alias("GetEvents")]
-    Task<EventList> GetEventsAsync(int limit);
-
-    /// <summary>Records an event for an operator's request that the gateway has completed.</summary>
-    [Alias("Report"), OperatorCall]
-    Task ReportAsync(OperatorRequest request);
 }
-
-/// <summary>A node or a relay, with all calls of a <see cref="PeerCalls"/>.</summary>
-[Alias("diststore.INodeApiGrain")]
-public interface IPeerCallsGrain : IGrainWithStringKey, IPeer, IPrimary, IReplica, ISyncSource, INamedNode
-{
-    /// <summary>Exchanges a chunk of a call, see <see cref="ChunkedCalls"/>.</summary>
-    [Alias("ExchangeChunk"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<Chunk> ExchangeChunkAsync(Chunk chunk);
-}
-
-/// <summary>The grain of a node, as other nodes and the registry call it. Gateways may not call it.</summary>
-[Alias("diststore.IPeerGrain")]
-public interface IPeerGrain : IPeerCallsGrain
-{
-    /// <summary>Adds the caller's new events to this node's event log.</summary>
-    [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
-    Task AddEventsAsync(ClusterEvent[] events);
-
-    /// <summary>
-    /// Returns the events after a revision of this node's event log. If <paramref name="log"/> is not the id of that
-    /// event log, the node has restarted since the caller's last page. The result then has all events.
-    /// </summary>
-    [Alias("ReadEvents"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<EventPage> ReadEventsAsync(Guid log, long after);
-}
-
-/// <summary>
-/// Forwards calls to a node through a relay. The grain key contains the names of the relay and of the called node.
-/// </summary>
-[Alias("diststore.IRelayGrain")]
-public interface IRelayGrain : IPeerCallsGrain;

@@ -1,5 +1,4 @@
 using Diststore.Cluster.Gateways;
-using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 
 namespace Diststore.Gateway;
@@ -9,7 +8,7 @@ namespace Diststore.Gateway;
 /// and its reports. If one of these loops fails, the gateway stops.
 /// </summary>
 internal sealed partial class ClusterConnection(
-    NodePool<INodeGrain> nodes,
+    NodePool<NodeGrains> nodes,
     ClusterDiststore store,
     GatewayCache cache,
     StatsReporter reporter,

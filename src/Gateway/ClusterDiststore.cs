@@ -25,8 +25,8 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     // well below the timeout of a read, because the node would otherwise count as failed.
     private static readonly TimeSpan MaxLongPollWait = GatewayTimeouts.Read / 2;
 
-    private readonly NodePool<INodeGrain> _nodes;
-    private readonly Router<INodeGrain> _router;
+    private readonly NodePool<NodeGrains> _nodes;
+    private readonly Router<NodeGrains> _router;
     private readonly CallLimiters _limiters;
     private readonly Serializer _serializer;
     private readonly TimeProvider _time;
@@ -36,8 +36,8 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     private readonly SnapshotBatcher _snapshots;
 
     public ClusterDiststore(
-        NodePool<INodeGrain> nodes,
-        Router<INodeGrain> router,
+        NodePool<NodeGrains> nodes,
+        Router<NodeGrains> router,
         CallLimiters limiters,
         GatewayCache cache,
         Serializer serializer,
@@ -109,13 +109,13 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
             return result;
         }
 
-        async Task<WriteResult> SendAsync(INodeGrain node, WriteRequest attempt)
+        async Task<WriteResult> SendAsync(NodeGrains node, WriteRequest attempt)
         {
             try
             {
                 return attempt.IsChunked
                     ? await CallInChunksAsync<WriteResult>(node, attempt)
-                    : await node.WriteAsync(attempt, cancellationToken);
+                    : await node.Data.WriteAsync(attempt, cancellationToken);
             }
             catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
             {
@@ -132,7 +132,9 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         var call = await _router.ReadAsync(
             Destination.Primary,
             node =>
-                request.IsLarge ? CallInChunksAsync<Reply<PipelineResult[]>>(node, request) : node.QueryAsync(request),
+                request.IsLarge
+                    ? CallInChunksAsync<Reply<PipelineResult[]>>(node, request)
+                    : node.Data.QueryAsync(request),
             timeout: request.IsLarge ? CallTimeouts.LargeCommand : GatewayTimeouts.Call
         );
         return call.Reply ?? Refusal.Unavailable(_router.NoAnswerReason);
@@ -144,7 +146,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         CancellationToken cancellationToken = default
     )
     {
-        var call = await _router.SendOnceAsync(Destination.Primary, node => node.DeleteAsync(request));
+        var call = await _router.SendOnceAsync(Destination.Primary, node => node.Data.DeleteAsync(request));
         if (call.Reply is not { } result)
         {
             WriteResult failure = _router.FailedWrite(call.Outcome);
@@ -161,7 +163,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
     /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
-        _router.AskAsync(Destination.Primary, node => node.ListAsync(query));
+        _router.AskAsync(Destination.Primary, node => node.Data.ListAsync(query));
 
     /// <inheritdoc/>
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
@@ -170,7 +172,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     )
     {
         ChangesQuery limited = query with { Wait = query.Wait.AtMost(MaxLongPollWait) };
-        return _router.AskAsync(Destination.Primary, node => node.ReadChangesAsync(limited));
+        return _router.AskAsync(Destination.Primary, node => node.Data.ReadChangesAsync(limited));
     }
 
     /// <inheritdoc/>
@@ -193,7 +195,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     public Task<GatewayInvalidationReply?> PollInvalidationsAsync(
         GatewayInvalidationRequest request,
         TimeSpan timeout
-    ) => _router.PollInvalidationsAsync(request, node => node.GetGatewayInvalidationsAsync(request), timeout);
+    ) => _router.PollInvalidationsAsync(request, node => node.Data.GetGatewayInvalidationsAsync(request), timeout);
 
     /// <summary>Refreshes the hot keys of the local cache until <paramref name="stopping"/> is cancelled.</summary>
     public Task RefreshCacheAsync(CancellationToken stopping) =>
@@ -205,7 +207,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
     /// <inheritdoc/>
     public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
-        _router.AskAsync(Destination.Primary, node => node.CallBrokerAsync(request));
+        _router.AskAsync(Destination.Primary, node => node.Data.CallBrokerAsync(request));
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options, Destination destination)
@@ -222,7 +224,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
     private async Task<ReadResult?[]> FetchBatchAsync(string[] keys)
     {
-        var call = await _router.ReadAsync(Destination.AnyNode, node => node.FindManyLocallyAsync(keys));
+        var call = await _router.ReadAsync(Destination.AnyNode, node => node.Data.FindManyLocallyAsync(keys));
         return call.Reply ?? [.. Enumerable.Repeat(UnansweredRead, keys.Length)];
     }
 
@@ -234,7 +236,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         {
             CallResult<ReadResult> call = await _router.ReadAsync(
                 destination,
-                node => node.GetAsync(key, options),
+                node => node.Data.GetAsync(key, options),
                 isFinal: static read => read.Outcome != ReadOutcome.Unavailable
             );
             return call.HasReply ? call.Reply : UnansweredRead;
@@ -250,7 +252,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         {
             CallResult<ReadResult[]> call = await _router.ReadAsync(
                 destination,
-                node => node.ReadFirstAsync(query),
+                node => node.Data.ReadFirstAsync(query),
                 isFinal: static reads => reads is [{ Outcome: not ReadOutcome.Unavailable }, ..]
             );
             return call.Reply is { Length: > 0 } results ? results : [UnansweredRead];
@@ -258,8 +260,8 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     }
 
     private Task<Reply<Entry?[]>> FetchSnapshotAsync(string[] keys) =>
-        _router.AskAsync(Destination.Primary, node => node.ReadSnapshotAsync(new MultiGetRequest(keys))).AsTask();
+        _router.AskAsync(Destination.Primary, node => node.Data.ReadSnapshotAsync(new MultiGetRequest(keys))).AsTask();
 
-    private Task<TResult> CallInChunksAsync<TResult>(INodeGrain node, WriteRequest request) =>
-        ChunkedCalls.CallAsync<TResult>(_serializer, node.ExchangeCommandChunkAsync, request);
+    private Task<TResult> CallInChunksAsync<TResult>(NodeGrains node, WriteRequest request) =>
+        ChunkedCalls.CallAsync<TResult>(_serializer, node.Data.ExchangeCommandChunkAsync, request);
 }

@@ -47,14 +47,14 @@ internal static class GatewayHostFactory
         settings.AddConnectionGuard(services);
         services.AddSerializer();
         services.AddSingleton<OrleansTransport>();
-        services.AddSingleton(provider => new NodePool<INodeGrain>(
+        services.AddSingleton(provider => new NodePool<NodeGrains>(
             provider.GetRequiredService<OrleansTransport>(),
             settings.Configuration.Adopt,
             TimeProvider.System,
             new Random(),
-            provider.GetRequiredService<ILogger<NodePool<INodeGrain>>>()
+            provider.GetRequiredService<ILogger<NodePool<NodeGrains>>>()
         ));
-        services.AddSingleton<Router<INodeGrain>>();
+        services.AddSingleton<Router<NodeGrains>>();
         services.AddSingleton<CallLimiters>();
         services.AddSingleton<StatsReporter>();
         services.AddSingleton<ClusterDiststore>();
@@ -62,6 +62,7 @@ internal static class GatewayHostFactory
         services.AddSingleton<IDiststore>(GetStore);
         services.AddSingleton<IMessageBus>(GetStore);
         services.AddSingleton<IClusterAdmin>(GetOperatorCalls);
+        services.AddSingleton<ILocalEntries>(GetOperatorCalls);
         services.AddSingleton<IConfigurationChanger>(GetOperatorCalls);
         services.AddSingleton<IClusterEvents>(GetOperatorCalls);
         services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(

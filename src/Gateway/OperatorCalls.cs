@@ -1,5 +1,4 @@
 using Diststore.Cluster.Gateways;
-using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
@@ -15,12 +14,12 @@ namespace Diststore.Gateway;
 /// throws <see cref="OperatorRefusedException"/> if the node refuses the operator's access token. Thread-safe.
 /// </summary>
 internal sealed partial class OperatorCalls(
-    NodePool<INodeGrain> nodes,
-    Router<INodeGrain> router,
+    NodePool<NodeGrains> nodes,
+    Router<NodeGrains> router,
     CallLimiters limiters,
     StatsReporter reporter,
     ILogger<OperatorCalls> logger
-) : IClusterAdmin, IClusterStats, IClusterEvents, IConfigurationChanger
+) : IClusterAdmin, ILocalEntries, IClusterStats, IClusterEvents, IConfigurationChanger
 {
     private const string NoReplyReason = "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
 
@@ -41,7 +40,7 @@ internal sealed partial class OperatorCalls(
 
         async Task<ReadResult> GetAsync()
         {
-            CallResult<ReadResult> call = await ReadAsync(node, grain => grain.GetLocalAsync(key));
+            CallResult<ReadResult> call = await ReadAsync(node, grains => grains.Data.GetLocalAsync(key));
             var failure = call.Outcome == CallOutcome.NoSuchNode ? ReadOutcome.UnknownNode : ReadOutcome.Unavailable;
             return call.HasReply ? call.Reply : new(failure, Entry: null, Node: "", ReasonOf(call.Outcome, node));
         }
@@ -56,7 +55,9 @@ internal sealed partial class OperatorCalls(
         CancellationToken cancellationToken = default
     ) =>
         limiters.WriteAsync(Transaction.Of(new Write(key, value, contentType)), async () =>
-            router.ToWriteResult(await SendOnceAsync(node, grain => grain.PutLocalAsync(key, value, contentType)))
+            router.ToWriteResult(
+                await SendOnceAsync(node, grains => grains.Data.PutLocalAsync(key, value, contentType))
+            )
         );
 
     /// <inheritdoc/>
@@ -64,7 +65,7 @@ internal sealed partial class OperatorCalls(
         string? node,
         string key,
         CancellationToken cancellationToken = default
-    ) => router.ToWriteResult(await SendOnceAsync(node, grain => grain.DeleteLocalAsync(key)));
+    ) => router.ToWriteResult(await SendOnceAsync(node, grains => grains.Data.DeleteLocalAsync(key)));
 
     /// <inheritdoc/>
     public async ValueTask<Reply<KeysResult>> GetKeysAsync(
@@ -73,14 +74,18 @@ internal sealed partial class OperatorCalls(
         CancellationToken cancellationToken = default
     )
     {
-        var call = await ReadAsync(node, grain => grain.GetKeysAsync(after), isFinal: static page => !page.IsRefused);
+        var call = await ReadAsync(
+            node,
+            grains => grains.Data.GetKeysAsync(after),
+            isFinal: static page => !page.IsRefused
+        );
         RefusalCode code = call.Outcome == CallOutcome.NoSuchNode ? RefusalCode.UnknownNode : RefusalCode.Unavailable;
         return call.Reply ?? new Refusal(code, ReasonOf(call.Outcome, node));
     }
 
     /// <inheritdoc/>
     public ValueTask<Reply<Guid>> StartBackupAsync(CancellationToken cancellationToken = default) =>
-        router.AskAsync(Destination.AnyNode, static grain => grain.StartBackupAsync());
+        router.AskAsync(Destination.AnyNode, static grains => grains.Admin.StartBackupAsync());
 
     /// <inheritdoc/>
     public async ValueTask<BackupPart> ReadBackupAsync(
@@ -89,18 +94,18 @@ internal sealed partial class OperatorCalls(
         CancellationToken cancellationToken = default
     )
     {
-        var call = await router.CallNamedAsync(node, grain => grain.ReadBackupAsync(id));
+        var call = await router.CallNamedAsync(node, grains => grains.Admin.ReadBackupAsync(id));
         return call.Reply ?? new BackupPart(Bytes: null);
     }
 
     /// <inheritdoc/>
     public async ValueTask EndBackupAsync(string node, Guid id) =>
-        await router.CallNamedAsync(node, grain => grain.EndBackupAsync(id));
+        await router.CallNamedAsync(node, grains => grains.Admin.EndBackupAsync(id));
 
     /// <inheritdoc/>
     public async Task<ClusterStats> GetStatsAsync()
     {
-        var call = await router.ReadAsync(Destination.AnyNode, static grain => grain.GetStatsAsync());
+        var call = await router.ReadAsync(Destination.AnyNode, static grains => grains.Admin.GetStatsAsync());
         ClusterStats stats = call.Reply ?? new ClusterStats(Node: "", Members: []);
 
         // The nodes know this gateway only as of its last report.
@@ -113,21 +118,21 @@ internal sealed partial class OperatorCalls(
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
-        var call = await router.ReadAsync(Destination.AnyNode, static grain => grain.GetHotKeysAsync());
+        var call = await router.ReadAsync(Destination.AnyNode, static grains => grains.Admin.GetHotKeysAsync());
         return call.Reply ?? new HotKeys(Node: "", RequestsPerSecond: 0, Keys: [], Ranks: []);
     }
 
     /// <inheritdoc/>
     public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
-        var call = await router.ReadAsync(Destination.AnyNode, grain => grain.GetEventsAsync(limit));
+        var call = await router.ReadAsync(Destination.AnyNode, grains => grains.Admin.GetEventsAsync(limit));
         return call.Reply ?? new EventList(Node: "", Events: []);
     }
 
     /// <inheritdoc/>
     public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
     {
-        var call = await router.ReadAsync(Destination.AnyNode, static grain => grain.GetStatusAsync());
+        var call = await router.ReadAsync(Destination.AnyNode, static grains => grains.Admin.GetStatusAsync());
         return call.Reply ?? new ClusterStatus(Masters: null, Nodes: [], Node: "", Availability);
     }
 
@@ -135,30 +140,30 @@ internal sealed partial class OperatorCalls(
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default) =>
         node is null
             ? RoleResult.Refused(RefusalCode.NotAllowed, "a gateway has no role; name the node with ?node=NAME")
-            : await ChangeRoleAsync(node, static grain => grain.StepDownAsync());
+            : await ChangeRoleAsync(node, static grains => grains.Admin.StepDownAsync());
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> ForceElectionAsync(
         string node,
         bool acceptsDataLoss,
         CancellationToken cancellationToken = default
-    ) => ChangeRoleAsync(node: null, grain => grain.ForceElectionAsync(node, acceptsDataLoss));
+    ) => ChangeRoleAsync(node: null, grains => grains.Admin.ForceElectionAsync(node, acceptsDataLoss));
 
     /// <inheritdoc/>
     public ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
         TimeSpan time,
         CancellationToken cancellationToken = default
-    ) => ChangeRoleAsync(node: null, grain => grain.MaintainAsync(node, time));
+    ) => ChangeRoleAsync(node: null, grains => grains.Admin.MaintainAsync(node, time));
 
     /// <inheritdoc/>
     public async ValueTask ReportAsync(OperatorRequest request)
     {
         try
         {
-            await router.SendOnceAsync(Destination.AnyNode, async grain =>
+            await router.SendOnceAsync(Destination.AnyNode, async grains =>
             {
-                await grain.ReportAsync(request);
+                await grains.Admin.ReportAsync(request);
                 return true;
             });
         }
@@ -172,21 +177,23 @@ internal sealed partial class OperatorCalls(
     /// <inheritdoc/>
     public async Task<ConfigurationResult> ChangeAsync(ConfigurationChange change)
     {
-        var call = await router.SendOnceAsync(Destination.AnyNode, grain => grain.ChangeConfigurationAsync(change));
+        var call = await router.SendOnceAsync(Destination.AnyNode, grains =>
+            grains.Admin.ChangeConfigurationAsync(change)
+        );
         return call.Reply ?? new ConfigurationResult { Doubt = $"{router.NoAnswerReason}; repeat the change later" };
     }
 
     // In the methods below, a node of null means any node.
     private ValueTask<CallResult<T>> ReadAsync<T>(
         string? node,
-        Func<INodeGrain, Task<T>> call,
+        Func<NodeGrains, Task<T>> call,
         Func<T, bool>? isFinal = null
     ) => node is null ? router.ReadAsync(Destination.AnyNode, call, isFinal) : router.CallNamedAsync(node, call);
 
-    private ValueTask<CallResult<T>> SendOnceAsync<T>(string? node, Func<INodeGrain, Task<T>> call) =>
+    private ValueTask<CallResult<T>> SendOnceAsync<T>(string? node, Func<NodeGrains, Task<T>> call) =>
         node is null ? router.SendOnceAsync(Destination.AnyNode, call) : router.CallNamedAsync(node, call);
 
-    private async ValueTask<RoleResult> ChangeRoleAsync(string? node, Func<INodeGrain, Task<RoleResult>> change)
+    private async ValueTask<RoleResult> ChangeRoleAsync(string? node, Func<NodeGrains, Task<RoleResult>> change)
     {
         CallResult<RoleResult> call = await SendOnceAsync(node, change);
         return call.Outcome switch

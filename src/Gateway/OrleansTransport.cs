@@ -14,7 +14,7 @@ internal sealed class OrleansTransport(
     ConnectionGuard guard,
     TimeProvider time,
     ILoggerFactory loggers
-) : IGatewayTransport<INodeGrain>
+) : IGatewayTransport<NodeGrains>
 {
     private readonly GatewayEndpoints _join = new(settings.Gateways, settings.Names, time);
 
@@ -22,7 +22,7 @@ internal sealed class OrleansTransport(
 
     public Task<string[]> ResolveJoinAsync() => _join.ResolveAsync();
 
-    public async Task<INodeConnection<INodeGrain>> ConnectAsync(
+    public async Task<INodeConnection<NodeGrains>> ConnectAsync(
         string endpoint,
         Action<Exception> onRetry,
         CancellationToken cancellationToken

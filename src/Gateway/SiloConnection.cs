@@ -13,7 +13,7 @@ namespace Diststore.Gateway;
 /// An Orleans client that knows only one silo, and makes only one connection to it. A client that knows several silos
 /// binds each grain to any of them, and keeps that binding even if the silo freezes. Thread-safe.
 /// </summary>
-internal sealed class SiloConnection : INodeConnection<INodeGrain>
+internal sealed class SiloConnection : INodeConnection<NodeGrains>
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
 
@@ -95,7 +95,8 @@ internal sealed class SiloConnection : INodeConnection<INodeGrain>
             .GetGrain<IMembersGrain>(primaryKey: 0)
             .PollAsync(knownEpoch, knownVersion, _configuration.Current.Version);
 
-    public INodeGrain GetNode(string name) => Grains.GetGrain<INodeGrain>(name);
+    public NodeGrains GetNode(string name) =>
+        new(Grains.GetGrain<INodeGrain>(name), Grains.GetGrain<IAdminGrain>(name));
 
     public async ValueTask DisposeAsync()
     {

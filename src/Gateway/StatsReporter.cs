@@ -11,7 +11,7 @@ namespace Diststore.Gateway;
 /// <summary>Reports this gateway's state and statistics to nodes. Every node can then show them. Thread-safe.</summary>
 internal sealed partial class StatsReporter(
     IRequestStats stats,
-    NodePool<INodeGrain> nodes,
+    NodePool<NodeGrains> nodes,
     GatewaySettings settings,
     TimeProvider time,
     ILogger<StatsReporter> logger
@@ -42,7 +42,7 @@ internal sealed partial class StatsReporter(
             settings.ComparedLimits
         );
 
-    private IEnumerable<NodeLink<INodeGrain>> AnsweringLinks =>
+    private IEnumerable<NodeLink<NodeGrains>> AnsweringLinks =>
         nodes.Links.Where(static link => link.State < LinkState.Silent);
 
     /// <summary>Reports until <paramref name="stopping"/> is cancelled.</summary>
@@ -83,9 +83,9 @@ internal sealed partial class StatsReporter(
         var links = AnsweringLinks.OrderBy(static link => link.State == LinkState.NotReady);
         return Task.WhenAll(links.Take(_isLeaving ? int.MaxValue : Receivers).Select(SendAsync));
 
-        async Task SendAsync(NodeLink<INodeGrain> link)
+        async Task SendAsync(NodeLink<NodeGrains> link)
         {
-            CallResult<bool> result = await link.CallAsync(node => node.ReportStatsAsync(report), ReplyTimeout);
+            CallResult<bool> result = await link.CallAsync(node => node.Admin.ReportStatsAsync(report), ReplyTimeout);
             if (!result.Reply)
             {
                 LogReportFailed(link.Name, result.Error ?? "it has too many gateways");

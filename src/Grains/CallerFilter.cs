@@ -38,7 +38,14 @@ internal sealed partial class CallerFilter(
 
     // The calls that a gateway may make, with true for those that need an administrator's access token. One table
     // answers both questions, so a call that moves to an unlisted interface is refused.
-    private static readonly FrozenDictionary<MethodInfo, bool> GatewayCalls = new[] { typeof(INodeGrain), typeof(INamedNode), typeof(IMembersGrain) }
+    private static readonly FrozenDictionary<MethodInfo, bool> GatewayCalls = new[]
+    {
+        typeof(INodeGrain),
+        typeof(INodeEntries),
+        typeof(IAdminGrain),
+        typeof(INodeAdmin),
+        typeof(IMembersGrain),
+    }
         .SelectMany(static type => type.GetMethods())
         .ToFrozenDictionary(static call => call, static call => call.IsDefined(typeof(OperatorCallAttribute)));
 
@@ -82,7 +89,7 @@ internal sealed partial class CallerFilter(
     private static bool MayGatewayCall(IIncomingGrainCallContext context)
     {
         // Only nodes may use a relay. The check of the interface would not suffice, because RelayGrain implements
-        // INamedNode.
+        // INodeAdmin and INodeEntries.
         if (context.Grain is RelayGrain)
         {
             return false;

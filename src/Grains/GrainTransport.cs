@@ -49,7 +49,9 @@ public sealed class GrainTransport(
             _nodes.Clear();
         }
 
-        return _nodes.GetOrAdd(node, PeerCalls.Of(grains.GetGrain<IPeerGrain>(node)));
+        var peer = grains.GetGrain<IPeerGrain>(node);
+        var admin = grains.GetGrain<IAdminGrain>(node);
+        return _nodes.GetOrAdd(node, new PeerCalls(peer, peer, peer, peer, admin, grains.GetGrain<INodeGrain>(node)));
     }
 
     /// <inheritdoc/>

@@ -7,7 +7,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Grains;
 
@@ -18,34 +17,33 @@ internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
 
     public abstract Task<Chunk> ExchangeChunkAsync(Chunk chunk);
 
-    Task<WriteReply> IPrimary.WriteAsync(ForwardedWrite request, CancellationToken cancellationToken) =>
+    public Task<WriteReply> WriteAsync(ForwardedWrite request, CancellationToken cancellationToken) =>
         Target.Primary.WriteAsync(request, cancellationToken);
 
-    Task<PrefixDeleteReply> IPrimary.DeletePrefixPageAsync(PrefixDeleteRequest request) =>
+    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         Target.Primary.DeletePrefixPageAsync(request);
 
-    Task<Reply<PipelineResult[]>> IPrimary.QueryAsync(CommandRequest request) => Target.Primary.QueryAsync(request);
+    public Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) => Target.Primary.QueryAsync(request);
 
-    Task<Reply<Entry?[]>> IPrimary.ReadSnapshotAsync(MultiGetRequest query)
+    public Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(query.Keys.Length, MultiGetRequest.MaxKeys);
         return Target.Primary.ReadSnapshotAsync(query);
     }
 
-    Task<Reply<ListResult>> IPrimary.ListAsync(ListQuery query) => Target.Primary.ListAsync(query);
+    public Task<Reply<ListResult>> ListAsync(ListQuery query) => Target.Primary.ListAsync(query);
 
-    Task<Reply<ChangesResult>> IPrimary.ReadChangesAsync(ChangesQuery query) => Target.Primary.ReadChangesAsync(query);
+    public Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query) => Target.Primary.ReadChangesAsync(query);
 
-    Task<Reply<InvalidationReply>> IPrimary.GetInvalidationsAsync(InvalidationRequest request) =>
+    public Task<Reply<InvalidationReply>> GetInvalidationsAsync(InvalidationRequest request) =>
         Target.Primary.GetInvalidationsAsync(request);
 
-    Task<Reply<GatewayInvalidationReply>> IPrimary.PollAsync(GatewayInvalidationRequest request) =>
+    public Task<Reply<GatewayInvalidationReply>> PollAsync(GatewayInvalidationRequest request) =>
         Target.Primary.PollAsync(request);
 
-    Task<Reply<MessageReply>> IPrimary.CallBrokerAsync(MessageRequest request) =>
-        Target.Primary.CallBrokerAsync(request);
+    public Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) => Target.Primary.CallBrokerAsync(request);
 
-    Task<Reply<LogPresence>> IPrimary.FindInLogAsync(LogRequest request) => Target.Primary.FindInLogAsync(request);
+    public Task<Reply<LogPresence>> FindInLogAsync(LogRequest request) => Target.Primary.FindInLogAsync(request);
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => Target.Replica.ReplicateAsync(request);
 
@@ -86,21 +84,4 @@ internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
     }
 
     public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => Target.Peer.ReadQuarantinedIndexAsync(after);
-
-    public Task<Reply<Guid>> StartOwnBackupAsync() => Target.Named.StartOwnBackupAsync();
-
-    public Task<BackupPart> ReadBackupAsync(Guid id) => Target.Named.ReadBackupAsync(id);
-
-    public Task<bool> EndBackupAsync(Guid id) => Target.Named.EndBackupAsync(id);
-
-    public Task<RoleResult> StepDownAsync() => Target.Named.StepDownAsync();
-
-    public virtual Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        Target.Named.PutLocalAsync(key, value, contentType);
-
-    public virtual Task<WriteResult> DeleteLocalAsync(string key) => Target.Named.DeleteLocalAsync(key);
-
-    public virtual Task<ReadResult> GetLocalAsync(string key) => Target.Named.GetLocalAsync(key);
-
-    public Task<Reply<KeysResult>> GetKeysAsync(string? after) => Target.Named.GetKeysAsync(after);
 }

@@ -1,5 +1,8 @@
 using Diststore.Contracts;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Writes;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;
@@ -32,4 +35,21 @@ internal sealed class RelayGrain(ITransport transport) : PeerCallsGrain, IRelayG
 
     public override Task<Chunk> ExchangeChunkAsync(Chunk chunk) =>
         ((IPeerCallsGrain)Target.Peer).ExchangeChunkAsync(chunk);
+
+    public Task<Reply<Guid>> StartOwnBackupAsync() => Target.Admin.StartOwnBackupAsync();
+
+    public Task<BackupPart> ReadBackupAsync(Guid id) => Target.Admin.ReadBackupAsync(id);
+
+    public Task<bool> EndBackupAsync(Guid id) => Target.Admin.EndBackupAsync(id);
+
+    public Task<RoleResult> StepDownAsync() => Target.Admin.StepDownAsync();
+
+    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
+        Target.Entries.PutLocalAsync(key, value, contentType);
+
+    public Task<WriteResult> DeleteLocalAsync(string key) => Target.Entries.DeleteLocalAsync(key);
+
+    public Task<ReadResult> GetLocalAsync(string key) => Target.Entries.GetLocalAsync(key);
+
+    public Task<Reply<KeysResult>> GetKeysAsync(string? after) => Target.Entries.GetKeysAsync(after);
 }

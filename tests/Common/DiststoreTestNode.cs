@@ -121,7 +121,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             services.GetRequiredService<IRequestStats>()
         ));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
-        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin);
+        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin).AddSingleton(node.LocalEntries);
         WebApplication app = builder.Build();
         app.UseDiststore();
         node.Start();

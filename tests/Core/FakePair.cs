@@ -13,7 +13,7 @@ namespace Diststore.Core.Tests;
 /// <summary>The node under test and a primary "p" with scripted answers. The registry has the given view.</summary>
 internal sealed class FakePair : ITransport
 {
-    private interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INamedNode;
+    private interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INodeAdmin, INodeEntries;
 
     public FakePair()
     {

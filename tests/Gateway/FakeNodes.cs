@@ -17,7 +17,7 @@ namespace Diststore.Gateway.Tests;
 /// A gateway that is connected to fake nodes, of which the first is the primary. Its clock stands still, so it opens no
 /// further links. The simulation tests how links come and go.
 /// </summary>
-internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
+internal sealed class FakeNodes : IGatewayTransport<NodeGrains>
 {
     private readonly ConcurrentDictionary<string, FakeNode> _nodes = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Connection> _connections = [];
@@ -36,8 +36,8 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
         // So a poll continues inside Report. Xunit's context would also start a thread for each continuation.
         SynchronizationContext.SetSynchronizationContext(null);
         _names = names;
-        Pool = new NodePool<INodeGrain>(this, settings.Configuration.Adopt, Time, new Random(1), NullLogger.Instance);
-        var router = new Router<INodeGrain>(Pool, Time, NullLogger<Router<INodeGrain>>.Instance);
+        Pool = new NodePool<NodeGrains>(this, settings.Configuration.Adopt, Time, new Random(1), NullLogger.Instance);
+        var router = new Router<NodeGrains>(Pool, Time, NullLogger<Router<NodeGrains>>.Instance);
         var limiters = new CallLimiters(Time);
         Cache = GatewayCache.Of(settings, Time);
         Store = new ClusterDiststore(Pool, router, limiters, Cache, serializer: null!, Time);
@@ -48,7 +48,7 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
 
     public TestTime Time { get; } = new();
 
-    public NodePool<INodeGrain> Pool { get; }
+    public NodePool<NodeGrains> Pool { get; }
 
     public GatewayCache Cache { get; }
 
@@ -90,17 +90,17 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
 
     public Task<string[]> ResolveJoinAsync() => Task.FromResult(_names);
 
-    public Task<INodeConnection<INodeGrain>> ConnectAsync(
+    public Task<INodeConnection<NodeGrains>> ConnectAsync(
         string endpoint,
         Action<Exception> onRetry,
         CancellationToken cancellationToken
     )
     {
         _connections[endpoint] = new Connection(this);
-        return Task.FromResult<INodeConnection<INodeGrain>>(_connections[endpoint]);
+        return Task.FromResult<INodeConnection<NodeGrains>>(_connections[endpoint]);
     }
 
-    private sealed class Connection(FakeNodes nodes) : INodeConnection<INodeGrain>
+    private sealed class Connection(FakeNodes nodes) : INodeConnection<NodeGrains>
     {
         public CancellationTokenSource Dropped { get; } = new();
 
@@ -116,7 +116,7 @@ internal sealed class FakeNodes : IGatewayTransport<INodeGrain>
             return Poll.Task;
         }
 
-        public INodeGrain GetNode(string name) => nodes[name].Grain;
+        public NodeGrains GetNode(string name) => nodes[name].Grains;
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
     }
@@ -129,15 +129,16 @@ internal sealed class FakeNode
     {
         Name = name;
         Id = new MasterId(name, Guid.Empty, Guid.NewGuid());
-        Grain = DispatchProxy.Create<INodeGrain, Proxy>();
-        ((Proxy)Grain).Node = this;
+        Grains = new NodeGrains(DispatchProxy.Create<INodeGrain, Proxy>(), DispatchProxy.Create<IAdminGrain, Proxy>());
+        ((Proxy)Grains.Data).Node = this;
+        ((Proxy)Grains.Admin).Node = this;
     }
 
     public string Name { get; }
 
     public MasterId Id { get; set; }
 
-    public INodeGrain Grain { get; }
+    public NodeGrains Grains { get; }
 
     public ConcurrentQueue<string> Calls { get; } = new();
 

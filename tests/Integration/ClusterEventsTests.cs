@@ -56,7 +56,7 @@ public sealed class ClusterEventsTests(ITestOutputHelper output)
     public async Task A_gateway_reads_events_and_reports_only_requests_of_operators()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(output, 2);
-        INodeGrain node = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name);
+        IAdminGrain node = nodes.Client.GetGrain<IAdminGrain>(nodes.Nodes[0].Name);
         await Assert.ThrowsAsync<OperatorRefusedException>(() =>
             node.ReportAsync(new OperatorRequest(OperatorAction.Backup, "x", "ann"))
         );
@@ -64,7 +64,7 @@ public sealed class ClusterEventsTests(ITestOutputHelper output)
         Assert.Single((await node.GetEventsAsync(0)).Events);
         Assert.DoesNotContain((await node.GetEventsAsync(1000)).Events, static one => one.Kind == "backup");
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
-            nodes.Client.GetGrain<IPeerGrain>(nodes.Nodes[0].Name).ReadEventsAsync(Guid.Empty, 0)
+            nodes.Client.GetGrain<IMonitorGrain>(nodes.Nodes[0].Name).ReadEventsAsync(Guid.Empty, 0)
         );
     }
 

@@ -33,7 +33,7 @@ public sealed class PlacementTests(ITestOutputHelper output)
                 Assert.Equal(name, (await grain.GetKeysAsync(null)).Node);
             }
 
-            Assert.Equal(name, (await nodes.Client.GetGrain<INodeGrain>(name).GetStatusAsync()).Node);
+            Assert.Equal(name, (await nodes.Client.GetGrain<IAdminGrain>(name).GetStatusAsync()).Node);
         }
 
         IGrainContext kept = Activation(nodes, names[0]);

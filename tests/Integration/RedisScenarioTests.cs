@@ -113,7 +113,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 
         // The next primary has the flags of the events.
         MasterView view = await nodes.TwoMastersAsync();
-        Assert.True((await nodes.Named(view.Primary.Name).Calls.Named.StepDownAsync()).IsDone);
+        Assert.True((await nodes.Named(view.Primary.Name).Calls.Admin.StepDownAsync()).IsDone);
         await Eventually.TrueAsync(async () =>
             await redis.AskAsync("CONFIG GET notify-keyspace-events") == "[notify-keyspace-events $K]"
         );

@@ -114,12 +114,12 @@ public sealed class StatsTests(ITestOutputHelper output)
         ProcessStats tooLarge = ProcessStats.None("web") with { Keys = tooMany };
         await Assert.ThrowsAnyAsync<ArgumentException>(() =>
             nodes
-                .Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name)
+                .Client.GetGrain<IAdminGrain>(nodes.Nodes[0].Name)
                 .ReportStatsAsync(new(gateway, tooLarge, Web, Number: 1))
         );
         var wordy = new GatewayReport(gateway, ProcessStats.None("web"), Web with { Warnings = [new('w', 20_000)] }, 1);
         await Assert.ThrowsAnyAsync<ArgumentException>(() =>
-            nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportStatsAsync(wordy)
+            nodes.Client.GetGrain<IAdminGrain>(nodes.Nodes[0].Name).ReportStatsAsync(wordy)
         );
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
             nodes.Client.GetGrain<IMonitorGrain>(nodes.Nodes[0].Name).ReadStatsAsync(withKeys: false)
@@ -127,7 +127,7 @@ public sealed class StatsTests(ITestOutputHelper output)
 
         Task ReportAsync(Node node, int reads) =>
             nodes
-                .Client.GetGrain<INodeGrain>(node.Name)
+                .Client.GetGrain<IAdminGrain>(node.Name)
                 .ReportStatsAsync(
                     new GatewayReport(
                         gateway,

@@ -1,6 +1,5 @@
 using System.Net;
 using Diststore.Cluster.Gateways;
-using Diststore.Contracts;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Hosting;
@@ -39,7 +38,7 @@ internal sealed class TestGateway : IAsyncDisposable
 
     public int LocalCachePort { get; }
 
-    private IReadOnlyList<NodeLink<INodeGrain>> Links => _app.Services.GetRequiredService<NodePool<INodeGrain>>().Links;
+    private IReadOnlyList<NodeLink<NodeGrains>> Links => _app.Services.GetRequiredService<NodePool<NodeGrains>>().Links;
 
     /// <summary>Starts a gateway, and waits until it is connected to all nodes.</summary>
     public static async Task<TestGateway> StartAsync(TestNodes nodes, params (string Name, string Value)[] more)
@@ -72,8 +71,8 @@ internal sealed class TestGateway : IAsyncDisposable
     /// <summary>Makes the gateway send all calls through one node, until the result is disposed.</summary>
     public async Task<IDisposable> UseOnlyAsync(string node)
     {
-        NodeLink<INodeGrain> used = Links.Single(link => link.Name == node);
-        List<NodeLink<INodeGrain>> others = [.. Links.Except([used])];
+        NodeLink<NodeGrains> used = Links.Single(link => link.Name == node);
+        List<NodeLink<NodeGrains>> others = [.. Links.Except([used])];
         var timer = new Timer(
             _ => others.ForEach(link => link.Eject()),
             null,

@@ -12,10 +12,8 @@ public sealed class CachedClusterStats(IClusterStats source, TimeProvider time) 
 {
     private static readonly TimeSpan CacheTime = TimeSpan.FromSeconds(1);
 
-    // Task.Run moves the work to the thread pool. Otherwise it could run on the scheduler of NodeGrain, and delay
-    // the replication calls there.
-    private readonly SharedResult<ClusterStats> _stats = new(() => Task.Run(source.GetStatsAsync), CacheTime, time);
-    private readonly SharedResult<HotKeys> _hotKeys = new(() => Task.Run(source.GetHotKeysAsync), CacheTime, time);
+    private readonly SharedResult<ClusterStats> _stats = new(source.GetStatsAsync, CacheTime, time);
+    private readonly SharedResult<HotKeys> _hotKeys = new(source.GetHotKeysAsync, CacheTime, time);
 
     /// <inheritdoc/>
     public Task<ClusterStats> GetStatsAsync() => _stats.GetAsync();

@@ -143,17 +143,12 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         _statusReporter = new StatusReporter(_context, _roleManager, cache, _observer, _roleChanges, monitor);
         var asPeer = new PeerHandler(_context, _roleManager, _statusReporter, fetchHandler, versionReader);
         var asNamed = new NamedNodeHandler(_context, _roleManager, _roleChanges, _poller, _reads);
-        Calls = new PeerCalls(asPeer, asPrimary, asPeer, asPrimary, asNamed);
-        Admin = new ClusterAdmin(this, _context, asNamed, _activeRequests, _locator, _roleChanges, _statusReporter);
+        Calls = new PeerCalls(asPeer, asPrimary, asPeer, asPrimary, asNamed, asNamed);
+        var namedNodes = new NamedNodeClient(_context, Calls);
+        LocalEntries = namedNodes;
+        Admin = new ClusterAdmin(this, _context, namedNodes, _activeRequests, _locator, _roleChanges, _statusReporter);
 
-        // These events let a part notify parts that were created after it.
-        localOnlyEntries.PollRequested += _poller.PollSoon;
-        _roleManager.ViewEntered += _statusReporter.OnViewEntered;
-        _roleManager.ViewEntered += _poller.ResetFailingTime;
-        _roleManager.ViewEntered += _poller.PollSoon;
-        _roleManager.DataChanged += _gatewayFeed.OnChanged;
-        _observer.RoundEnded += new LowDiskStepDown(_context, _roleManager, _roleChanges).Check;
-
+        SubscribeParts(localOnlyEntries);
         if (_context.Instruments.Meter is { } meter)
         {
             new NodeGauges(meter, this, _roleManager, _context).Observe();
@@ -172,8 +167,11 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>Answers the calls of other nodes and of the registry.</summary>
     public PeerCalls Calls { get; }
 
-    /// <summary>Answers operators, and the requests in which a user names a node.</summary>
+    /// <summary>Answers operators.</summary>
     public IClusterAdmin Admin { get; }
+
+    /// <summary>Answers the requests for the entries of a node that the user names.</summary>
+    public ILocalEntries LocalEntries { get; }
 
     /// <summary>The node's name, its store id and its current incarnation.</summary>
     public MasterId Id => _context.Self;
@@ -276,6 +274,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _context.Stop();
         });
     }
+
+    /// <summary>Returns this node for the request of a gateway. Thread-safe.</summary>
+    /// <exception cref="NodeNotFoundException">The node is stopping. The gateway then calls another one.</exception>
+    public Node EnsureServing() => IsStopping ? throw new NodeNotFoundException($"{Name} is shutting down") : this;
 
     /// <summary>Reports the node as not ready from now on, while it still serves requests. Thread-safe.</summary>
     public void ReportStopping() => _notReadyReason = "the node is stopping";
@@ -441,6 +443,17 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             new SnapshotBatcher(_primaryClient.AskForSnapshotAsync, Name, _locator.Timeout, time),
             new MultiGet(Name, multiGets)
         );
+    }
+
+    // These events let a part notify parts that were created after it.
+    private void SubscribeParts(LocalOnlyEntries localOnlyEntries)
+    {
+        localOnlyEntries.PollRequested += _poller.PollSoon;
+        _roleManager.ViewEntered += _statusReporter.OnViewEntered;
+        _roleManager.ViewEntered += _poller.ResetFailingTime;
+        _roleManager.ViewEntered += _poller.PollSoon;
+        _roleManager.DataChanged += _gatewayFeed.OnChanged;
+        _observer.RoundEnded += new LowDiskStepDown(_context, _roleManager, _roleChanges).Check;
     }
 
     private void StartLoops()

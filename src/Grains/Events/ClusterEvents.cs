@@ -51,9 +51,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         _members = members;
         _time = time;
         _logger = logger;
-
-        // On the thread pool, so that the read does not delay the grain that asks for the events.
-        _sharedReadOfOthers = new SharedResult<bool>(() => Task.Run(ReadOthersAsync), ReadPeriod, time);
+        _sharedReadOfOthers = new SharedResult<bool>(ReadOthersAsync, ReadPeriod, time);
         Meter? meter = meters?.CreateFor(log.Node, "Diststore.Events");
         meter?.CreateObservableGauge<double>(
             "diststore.backup.last_time",
@@ -140,7 +138,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         return !replies.Contains(false);
     }
 
-    private async Task ReadAsync(string node, IPeerGrain peer)
+    private async Task ReadAsync(string node, IMonitorGrain peer)
     {
         EventPage known = _lastPageByNode.GetValueOrDefault(node, EventPage.None);
         EventPage page = await peer.ReadEventsAsync(known.Log, known.Through);
@@ -161,11 +159,11 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     // Returns false if the node does not reply in time. No event is lost by a failed call, because the node that has
     // missed the event fetches it in its next ReadOthersAsync.
-    private async Task<bool> TryCallAsync(string node, Func<IPeerGrain, Task> call)
+    private async Task<bool> TryCallAsync(string node, Func<IMonitorGrain, Task> call)
     {
         try
         {
-            await call(_grains.GetGrain<IPeerGrain>(node)).WaitAsync(ReplyTimeout, _time);
+            await call(_grains.GetGrain<IMonitorGrain>(node)).WaitAsync(ReplyTimeout, _time);
             return true;
         }
         catch (Exception exception)

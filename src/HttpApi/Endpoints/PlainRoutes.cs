@@ -20,7 +20,7 @@ namespace Diststore.HttpApi.Endpoints;
 internal sealed class PlainRoutes(
     IDiststore diststore,
     IdempotentWriter writer,
-    IClusterAdmin nodes,
+    ILocalEntries localEntries,
     ServerOptions options
 )
 {
@@ -56,7 +56,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        return _responses.WriteAsync(context, nodes.GetLocalAsync(node, key));
+        return _responses.WriteAsync(context, localEntries.GetLocalAsync(node, key));
     }
 
     /// <summary>Handles <c>POST /{key}</c> with the value as the body.</summary>
@@ -125,7 +125,7 @@ internal sealed class PlainRoutes(
             return;
         }
 
-        WriteResult result = await nodes.DeleteLocalAsync(node, key);
+        WriteResult result = await localEntries.DeleteLocalAsync(node, key);
         await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
     }
 
@@ -218,7 +218,7 @@ internal sealed class PlainRoutes(
         WriteResult result;
         if (isLocalOnly)
         {
-            result = await nodes.PutLocalAsync(node, write.Key, write.Value!, write.ContentType);
+            result = await localEntries.PutLocalAsync(node, write.Key, write.Value!, write.ContentType);
         }
         else
         {

@@ -212,7 +212,8 @@ internal sealed class NodeHostFactory(
         services.AddSingleton<IDiststore>(GetNode);
         services.AddSingleton<IMessageBus>(GetNode);
         services.AddSingleton<IRedisLocator>(GetNode);
-        services.AddSingleton<IClusterAdmin>(static provider => provider.GetRequiredService<Node>().Admin);
+        services.AddSingleton(static provider => provider.GetRequiredService<Node>().Admin);
+        services.AddSingleton(static provider => provider.GetRequiredService<Node>().LocalEntries);
         services.AddSingleton<IConfigurationChanger, ConfigurationChanger>();
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();

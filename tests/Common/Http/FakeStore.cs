@@ -15,7 +15,7 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Tests.Common.Http;
 
 /// <summary>A cluster of one node, <c>n1</c>, in a dictionary.</summary>
-internal sealed class FakeStore : IDiststore, IClusterAdmin, IClusterEvents
+internal sealed class FakeStore : IDiststore, ILocalEntries, IClusterAdmin, IClusterEvents
 {
     public const string Name = "n1";
 

@@ -150,8 +150,9 @@ public sealed class IntruderTests
     {
         // What a gateway does.
         INodeGrain node = client.GetGrain<INodeGrain>(cluster[2].Name);
+        IAdminGrain admin = client.GetGrain<IAdminGrain>(cluster[2].Name);
         Assert.Equal("1"u8.ToArray(), (await node.GetAsync("key", default)).Entry!.Value);
-        MasterView view = (await node.GetStatusAsync()).Masters!.View;
+        MasterView view = (await admin.GetStatusAsync()).Masters!.View;
 
         // What made an empty node the primary, and what replaced an acknowledged write.
         var registry = client.GetGrain<IMasterRegistryGrain>(0);
@@ -173,7 +174,7 @@ public sealed class IntruderTests
             await Assert.ThrowsAsync<UnauthorizedAccessException>(attack);
         }
 
-        Assert.Equal(view.Epoch, (await node.GetStatusAsync()).Masters!.View.Epoch);
+        Assert.Equal(view.Epoch, (await admin.GetStatusAsync()).Masters!.View.Epoch);
     }
 
     private static async Task<IHost> ConnectAsync(ProcessCluster cluster, PeerIdentity? identity)

@@ -110,7 +110,7 @@ internal sealed partial class SimFaults
     {
         if (node.IsResponsive && node.Node is { } running)
         {
-            node.Scheduler.Post(() => running.Calls.Named.StepDownAsync());
+            node.Scheduler.Post(() => running.Calls.Admin.StepDownAsync());
         }
     }
 

@@ -82,7 +82,7 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
 /// <summary>Another node, as one host reaches it.</summary>
 internal sealed class SimPeer(SimNetwork network, SimHost self, string node, string? relay = null)
 {
-    internal interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INamedNode;
+    internal interface IAllCalls : IPeer, IPrimary, IReplica, ISyncSource, INodeAdmin, INodeEntries;
 
     public PeerCalls Calls
     {
@@ -124,7 +124,7 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     private static Task Invoke(Node callee, MethodInfo method, object?[]? arguments)
     {
         PeerCalls calls = callee.Calls;
-        object[] parts = [calls.Peer, calls.Primary, calls.Replica, calls.SyncSource, calls.Named];
+        object[] parts = [calls.Peer, calls.Primary, calls.Replica, calls.SyncSource, calls.Admin, calls.Entries];
         object part = Array.Find(parts, method.DeclaringType!.IsInstanceOfType)!;
         return (Task)method.Invoke(part, BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null)!;
     }

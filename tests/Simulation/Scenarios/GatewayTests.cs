@@ -129,7 +129,7 @@ public sealed class GatewayTests
         for (int handover = 0; handover < 10; handover++)
         {
             SimNode former = Primary;
-            former.Scheduler.Post(() => former.Node!.Calls.Named.StepDownAsync());
+            former.Scheduler.Post(() => former.Node!.Calls.Admin.StepDownAsync());
             for (int i = 0; i < 200; i++)
             {
                 writes.Add(CreateAsync(hasKey: false));

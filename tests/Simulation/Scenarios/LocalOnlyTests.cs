@@ -110,7 +110,7 @@ public sealed class LocalOnlyTests
         SimNode holder = _cluster.Nodes[0];
         Put(holder, "full", new byte[SimCluster.LocalMaxBytes - 4]);
         WriteResult refused = _cluster.Call(holder, static node => new ValueTask<WriteResult>(
-            node.Calls.Named.PutLocalAsync("b", [], null)
+            node.Calls.Entries.PutLocalAsync("b", [], null)
         ));
         Assert.Equal(WriteOutcome.OverQuota, refused.Outcome);
         Assert.Equal(ReadOutcome.NotFound, Get(holder, "b").Outcome);
@@ -122,7 +122,7 @@ public sealed class LocalOnlyTests
         Time(() =>
         {
             WriteResult put = _cluster.Call(holder, node => new ValueTask<WriteResult>(
-                node.Calls.Named.PutLocalAsync(key, value ?? [1], null)
+                node.Calls.Entries.PutLocalAsync(key, value ?? [1], null)
             ));
             Assert.Equal(WriteOutcome.Created, put.Outcome);
         });
@@ -130,7 +130,7 @@ public sealed class LocalOnlyTests
     private void Delete(SimNode holder, string key) => Assert.Equal(WriteOutcome.Deleted, TryDelete(holder, key));
 
     private WriteOutcome TryDelete(SimNode holder, string key) =>
-        _cluster.Call(holder, node => new ValueTask<WriteResult>(node.Calls.Named.DeleteLocalAsync(key))).Outcome;
+        _cluster.Call(holder, node => new ValueTask<WriteResult>(node.Calls.Entries.DeleteLocalAsync(key))).Outcome;
 
     private ReadResult Get(SimNode node, string key) =>
         _cluster.Call(node, running => running.GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly)));

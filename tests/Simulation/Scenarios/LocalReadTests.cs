@@ -73,10 +73,12 @@ public sealed class LocalReadTests
     public void An_absence_hides_no_local_only_entry(string place)
     {
         Assert.All([HostAt(place), .. _cluster.Nodes], host => Assert.Null(Get(host, "note").Entry));
-        _cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Named.PutLocalAsync("note", [1], null));
+        _cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Entries.PutLocalAsync("note", [1], null));
 
         Assert.NotNull(Get(HostAt(place), "note", new ReadOptions(ReadScope.IncludingLocalOnly)).Entry);
-        Assert.NotNull(_cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Named.GetLocalAsync("note")).Entry);
+        Assert.NotNull(
+            _cluster.Call(_cacheNode.Name, () => _cacheNode.Node!.Calls.Entries.GetLocalAsync("note")).Entry
+        );
         Assert.All(_cluster.Nodes, host =>
             Assert.Null(_cluster.Call(host, static node => node.FindManyLocallyAsync(["note"], long.MaxValue))[0])
         );
@@ -118,7 +120,9 @@ public sealed class LocalReadTests
         }
 
         string[] KeysOf(SimNode host) =>
-            _cluster.Call(host, static node => node.Admin.GetKeysAsync(node: null, after: null, default)).Value!.Keys;
+            _cluster
+                .Call(host, static node => node.LocalEntries.GetKeysAsync(node: null, after: null, default))
+                .Value!.Keys;
     }
 
     [Fact]

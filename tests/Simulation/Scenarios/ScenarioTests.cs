@@ -52,8 +52,8 @@ public sealed class ScenarioTests
 
         (bool isFirstDone, bool isSecondDone) = Call(primary, async node =>
         {
-            Task<RoleResult> first = node.Calls.Named.StepDownAsync();
-            Task<RoleResult> second = secondary.Node!.Calls.Named.StepDownAsync();
+            Task<RoleResult> first = node.Calls.Admin.StepDownAsync();
+            Task<RoleResult> second = secondary.Node!.Calls.Admin.StepDownAsync();
             return ((await first).IsDone, (await second).IsDone);
         });
 
@@ -80,34 +80,34 @@ public sealed class ScenarioTests
 
         Assert.Equal(
             ReadOutcome.Unavailable,
-            Call(AnyNode, node => node.Admin.GetLocalAsync(paused.Name, "key")).Outcome
+            Call(AnyNode, node => node.LocalEntries.GetLocalAsync(paused.Name, "key")).Outcome
         );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.Admin.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
+            Call(AnyNode, node => node.LocalEntries.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
         );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.Admin.DeleteLocalAsync(paused.Name, "key")).Outcome
+            Call(AnyNode, node => node.LocalEntries.DeleteLocalAsync(paused.Name, "key")).Outcome
         );
         Assert.Equal(
             RefusalCode.Unavailable,
-            Call(AnyNode, node => node.Admin.GetKeysAsync(paused.Name, null)).Refusal?.Code
+            Call(AnyNode, node => node.LocalEntries.GetKeysAsync(paused.Name, null)).Refusal?.Code
         );
         Assert.NotNull(Call(AnyNode, node => node.Admin.StepDownAsync(paused.Name)).Doubt);
         Assert.Null(Call(AnyNode, node => node.Admin.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
 
         Assert.Equal(
             ReadOutcome.UnknownNode,
-            Call(AnyNode, node => node.Admin.GetLocalAsync("unknown", "key")).Outcome
+            Call(AnyNode, node => node.LocalEntries.GetLocalAsync("unknown", "key")).Outcome
         );
         Assert.Equal(
             WriteOutcome.UnknownNode,
-            Call(AnyNode, node => node.Admin.PutLocalAsync("unknown", "key", [1], null)).Outcome
+            Call(AnyNode, node => node.LocalEntries.PutLocalAsync("unknown", "key", [1], null)).Outcome
         );
         Assert.Equal(
             RefusalCode.UnknownNode,
-            Call(AnyNode, node => node.Admin.GetKeysAsync("unknown", null)).Refusal?.Code
+            Call(AnyNode, node => node.LocalEntries.GetKeysAsync("unknown", null)).Refusal?.Code
         );
     }
 

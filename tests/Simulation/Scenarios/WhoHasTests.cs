@@ -72,7 +72,7 @@ public sealed class WhoHasTests
 
         SimNode holder = _holders[0];
         WriteResult local = _cluster.Call(holder, node => new ValueTask<WriteResult>(
-            node.Calls.Named.PutLocalAsync("local", [1], null)
+            node.Calls.Entries.PutLocalAsync("local", [1], null)
         ));
         Assert.Equal(WriteOutcome.Created, local.Outcome);
         _cluster.RunFor(TimeSpan.FromSeconds(5));

@@ -45,7 +45,7 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
     private async Task RunEntryAsync(SimNode holder, string key, TimeProvider clock)
     {
         byte[] value = BitConverter.GetBytes(_keys);
-        Task<WriteResult> put = holder.Node!.Calls.Named.PutLocalAsync(key, value, null);
+        Task<WriteResult> put = holder.Node!.Calls.Entries.PutLocalAsync(key, value, null);
         if (await WithTimeoutAsync(put, clock) is not { Outcome: WriteOutcome.Created })
         {
             return;
@@ -61,7 +61,7 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         entry.IsDeleting = true;
         if (
             holder.IsResponsive
-            && await WithTimeoutAsync(holder.Node!.Calls.Named.DeleteLocalAsync(key), clock) is { } deleted
+            && await WithTimeoutAsync(holder.Node!.Calls.Entries.DeleteLocalAsync(key), clock) is { } deleted
         )
         {
             bool isLost = deleted.Outcome == WriteOutcome.NotFound && holder.StoreGeneration == entry.StoreGeneration;

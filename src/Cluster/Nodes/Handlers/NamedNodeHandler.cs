@@ -16,7 +16,7 @@ internal sealed class NamedNodeHandler(
     RoleChanges roleChanges,
     InvalidationPoller poller,
     ReadDispatcher reads
-) : INamedNode
+) : INodeAdmin, INodeEntries
 {
     private readonly BackupSessions _backups = new(context);
     private readonly KeyLister _keyLister = new(context, roleManager);

@@ -3,11 +3,19 @@ using Diststore.Core.Model.Commands;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>All calls that nodes can make to one node, by the role in which it answers them. Thread-safe.</summary>
-public sealed record PeerCalls(IPeer Peer, IPrimary Primary, IReplica Replica, ISyncSource SyncSource, INamedNode Named)
+public sealed record PeerCalls(
+    IPeer Peer,
+    IPrimary Primary,
+    IReplica Replica,
+    ISyncSource SyncSource,
+    INodeAdmin Admin,
+    INodeEntries Entries
+)
 {
-    /// <summary>Returns the calls of an object that has them all, such as a reference to a grain.</summary>
+    /// <summary>Returns the calls of an object that has them all, such as a reference to a relay.</summary>
     public static PeerCalls Of<T>(T node)
-        where T : IPeer, IPrimary, IReplica, ISyncSource, INamedNode => new(node, node, node, node, node);
+        where T : IPeer, IPrimary, IReplica, ISyncSource, INodeAdmin, INodeEntries =>
+        new(node, node, node, node, node, node);
 
     /// <summary>Makes one of the three calls that can be large. The type of the request selects it.</summary>
     public async Task<object> CallAsync(object request) =>

@@ -62,7 +62,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
         {
             "list" => _node.Calls.Primary.ListAsync(new ListQuery("", null, 10)),
             "changes" => _node.Calls.Primary.ReadChangesAsync(new ChangesQuery(LogPosition.Zero, TimeSpan.Zero)),
-            "local" => _node.Calls.Named.GetLocalAsync("l"),
+            "local" => _node.Calls.Entries.GetLocalAsync("l"),
             "write" => WriteAsync("b"),
             _ => _node.Calls.Peer.FetchAsync([new FetchRequest("a", TimeSpan.FromSeconds(1))]),
         };
@@ -90,7 +90,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Unavailable, (await WriteAsync("b")).Outcome);
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a")).Outcome);
         await Assert.ThrowsAsync<StoreFailedException>(() => _node.Calls.Peer.PingAsync(write: true));
-        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Calls.Named.PutLocalAsync("l", [1], null));
+        await Assert.ThrowsAsync<StoreFailedException>(() => _node.Calls.Entries.PutLocalAsync("l", [1], null));
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a")).Outcome);
         Assert.False(_failed.Task.IsCompleted);
 
@@ -134,27 +134,27 @@ public sealed class FailingStoreTests : IAsyncLifetime
     [Fact]
     public async Task An_idle_backup_ends_with_the_node()
     {
-        Reply<Guid> start = await _node.Calls.Named.StartOwnBackupAsync();
+        Reply<Guid> start = await _node.Calls.Admin.StartOwnBackupAsync();
         Assert.Null(start.Refusal);
-        Assert.NotEmpty((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes!);
+        Assert.NotEmpty((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes!);
         Assert.False(_store.BackupEnded.Task.IsCompleted);
 
         await _node.StopAsync();
 
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes);
+        Assert.Null((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes);
     }
 
     [Fact]
     public async Task A_backup_ends_if_the_disk_fills_up_meanwhile()
     {
-        Reply<Guid> start = await _node.Calls.Named.StartOwnBackupAsync();
-        Assert.NotEmpty((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes!);
+        Reply<Guid> start = await _node.Calls.Admin.StartOwnBackupAsync();
+        Assert.NotEmpty((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes!);
 
         _store.Space = DiskSpace.Full;
 
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(10));
-        Assert.Null((await _node.Calls.Named.ReadBackupAsync(start.Value)).Bytes);
+        Assert.Null((await _node.Calls.Admin.ReadBackupAsync(start.Value)).Bytes);
     }
 
     [Fact]
@@ -163,15 +163,15 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Reply<Guid> start = default!;
         for (int i = 0; i < BackupSessions.MaxOpen; i++)
         {
-            start = await _node.Calls.Named.StartOwnBackupAsync();
+            start = await _node.Calls.Admin.StartOwnBackupAsync();
             Assert.Null(start.Refusal);
         }
 
-        Assert.Equal(RefusalCode.Busy, (await _node.Calls.Named.StartOwnBackupAsync()).Refusal?.Code);
+        Assert.Equal(RefusalCode.Busy, (await _node.Calls.Admin.StartOwnBackupAsync()).Refusal?.Code);
         await _node.Admin.EndBackupAsync(start.Node, start.Value);
         await _store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
-        Assert.Null((await _node.Calls.Named.StartOwnBackupAsync()).Refusal);
-        Assert.False(await _node.Calls.Named.EndBackupAsync(start.Value));
+        Assert.Null((await _node.Calls.Admin.StartOwnBackupAsync()).Refusal);
+        Assert.False(await _node.Calls.Admin.EndBackupAsync(start.Value));
     }
 
     private Task<WriteResult> WriteAsync(string key) => _node.WriteAsync(new Write(key, [1])).AsTask();

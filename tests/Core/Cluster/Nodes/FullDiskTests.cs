@@ -58,7 +58,7 @@ public sealed class FullDiskTests : IAsyncLifetime
     {
         _secondary.Store.Space = DiskSpace.Low;
 
-        WriteResult refused = await _secondary.Node.Calls.Named.PutLocalAsync("local", [1], null);
+        WriteResult refused = await _secondary.Node.Calls.Entries.PutLocalAsync("local", [1], null);
 
         Assert.Equal(WriteOutcome.OverQuota, refused.Outcome);
         Assert.Contains("disk is nearly full", refused.Detail, StringComparison.Ordinal);

@@ -46,7 +46,7 @@ public sealed class KeyListerTests : IAsyncLifetime
 
         foreach (string key in local)
         {
-            await _node.Admin.PutLocalAsync(null, key, [1], null);
+            await _node.LocalEntries.PutLocalAsync(null, key, [1], null);
         }
 
         (List<string> listed, int pages) = await ListAsync();
@@ -77,12 +77,12 @@ public sealed class KeyListerTests : IAsyncLifetime
         _store.Gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<Reply<KeysResult>>[] asked =
         [
-            .. Enumerable.Range(0, KeyLister.MaxConcurrent).Select(_ => _node.Calls.Named.GetKeysAsync(null)),
+            .. Enumerable.Range(0, KeyLister.MaxConcurrent).Select(_ => _node.Calls.Entries.GetKeysAsync(null)),
         ];
-        Assert.Equal(RefusalCode.Busy, (await _node.Calls.Named.GetKeysAsync(null)).Refusal?.Code);
+        Assert.Equal(RefusalCode.Busy, (await _node.Calls.Entries.GetKeysAsync(null)).Refusal?.Code);
         _store.Gate.SetResult();
         Assert.All(await Task.WhenAll(asked), static page => Assert.Equal(["a"], page.Value!.Keys));
-        Assert.Null((await _node.Calls.Named.GetKeysAsync(null)).Refusal);
+        Assert.Null((await _node.Calls.Entries.GetKeysAsync(null)).Refusal);
     }
 
     [Fact]
@@ -149,7 +149,7 @@ public sealed class KeyListerTests : IAsyncLifetime
         string? after = null;
         do
         {
-            Reply<KeysResult> reply = await _node.Admin.GetKeysAsync(OneNode.Name, after);
+            Reply<KeysResult> reply = await _node.LocalEntries.GetKeysAsync(OneNode.Name, after);
             Assert.Equal((null, OneNode.Name), (reply.Refusal, reply.Node));
             KeysResult page = reply.Value!;
             Assert.InRange(page.Keys.Sum(static key => key.Length), 0, KeyLister.MaxPageBytes);

@@ -412,7 +412,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         await isOnItsWay.Task.WaitAsync(Deadline);
         _store.FailsWrites = true;
         await Assert.ThrowsAsync<StoreFailedException>(() =>
-            _node.Admin.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
+            _node.LocalEntries.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
         );
         PrefixDeleteResult result = await deleting.WaitAsync(Deadline);
         Assert.Equal((WriteOutcome.Unknown, 5L), (result.Outcome, result.Deleted));

@@ -154,7 +154,7 @@ public sealed partial class RegistryTests
         {
             IPeer peer = DispatchProxy.Create<IPeer, PeerProxy>();
             ((PeerProxy)(object)peer).Node = _nodes[node];
-            return new PeerCalls(peer, Primary: null!, Replica: null!, SyncSource: null!, Named: null!);
+            return new PeerCalls(peer, Primary: null!, Replica: null!, SyncSource: null!, Admin: null!, Entries: null!);
         }
 
         public void Multicast(ReadOnlySpan<byte> datagram) => throw new NotSupportedException();

@@ -123,7 +123,7 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1, maxStaleness: TimeSpan.FromHours(1));
         await WriteAsync(node, "key", 1);
 
-        WriteResult result = await node.Calls.Named.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
+        WriteResult result = await node.Calls.Entries.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
 
         Assert.Equal(WriteOutcome.Created, result.Outcome);
     }

@@ -52,7 +52,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     {
         await StartAsync(sendsClock: true);
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("key")).Outcome);
-        Assert.Equal(ReadOutcome.Found, (await _node.Calls.Named.GetLocalAsync("key")).Outcome);
+        Assert.Equal(ReadOutcome.Found, (await _node.Calls.Entries.GetLocalAsync("key")).Outcome);
 
         Assert.Equal(TimeSpan.FromSeconds(Seconds), (await _node.GetAsync("key")).RemainingTimeToLive);
 
@@ -75,7 +75,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         Assert.Equal(ReadOutcome.NotFound, (await _node.GetAsync("key")).Outcome);
 
         Assert.Single(_pair.Fetches);
-        Assert.Equal(ReadOutcome.Unavailable, (await _node.Calls.Named.GetLocalAsync("key")).Outcome);
+        Assert.Equal(ReadOutcome.Unavailable, (await _node.Calls.Entries.GetLocalAsync("key")).Outcome);
     }
 
     private async Task StartAsync(bool sendsClock)
@@ -99,6 +99,6 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         await Eventually.TrueAsync(() => hasPolled);
 
         // The node answers this read after its first poll.
-        await _node.Calls.Named.GetLocalAsync("key");
+        await _node.Calls.Entries.GetLocalAsync("key");
     }
 }

@@ -82,11 +82,11 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         _pair.OnWrite = _ => new WriteReply(
             new(WriteOutcome.Created, written.Version, Node: "", Timeline: _pair.View!.Timeline, IsReplay: isReplay)
         );
-        Assert.Null((await _node.Calls.Named.GetLocalAsync(written.Key)).Entry);
+        Assert.Null((await _node.Calls.Entries.GetLocalAsync(written.Key)).Entry);
 
         Assert.Equal(WriteOutcome.Created, (await WriteAsync()).Outcome);
 
-        Assert.Equal(written.Version, (await _node.Calls.Named.GetLocalAsync(written.Key)).Entry?.Version);
+        Assert.Equal(written.Version, (await _node.Calls.Entries.GetLocalAsync(written.Key)).Entry?.Version);
         Assert.Empty(_pair.Fetches);
     }
 

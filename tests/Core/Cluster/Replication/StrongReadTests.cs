@@ -138,7 +138,7 @@ public sealed class StrongReadTests : IAsyncLifetime
         await _node.Calls.Peer.AnnounceAsync(new MasterView(3, _timeline, _node.Id, Other: null, OtherInSync: false));
         await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
         Task<WriteResult> write = _node.WriteAsync(new Write("key", [2])).AsTask();
-        Task<Reply<Guid>> backup = _node.Calls.Named.StartOwnBackupAsync();
+        Task<Reply<Guid>> backup = _node.Calls.Admin.StartOwnBackupAsync();
 
         Assert.False(await AnswersAsPrimaryAsync());
         Assert.False(write.IsCompleted);

@@ -100,7 +100,7 @@ public sealed class DatagramNoiseTests
         node.Failed += static reason => throw new InvalidOperationException("the node has failed", reason);
         node.Start();
         Assert.Equal(WriteOutcome.Created, (await node.WriteAsync(new Write("held", [1]))).Outcome);
-        await node.Calls.Named.PutLocalAsync("local", [1], null);
+        await node.Calls.Entries.PutLocalAsync("local", [1], null);
 
         // Counts all responses, so that a run without any fails.
         var answered = new Dictionary<DatagramType, int>();
