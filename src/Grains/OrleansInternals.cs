@@ -28,12 +28,14 @@ public static class OrleansInternals
     /// <remarks>It is internal too.</remarks>
     public const string TestInterface = "Orleans.Runtime.TestHooks.ITestHooks";
 
-    /// <summary>Returns the socket of a connection that Orleans has opened or accepted.</summary>
-    /// <remarks>Orleans offers the socket through no feature of the connection.</remarks>
-    public static Socket SocketOf(ConnectionContext connection)
+    /// <summary>Returns the socket of a connection of Orleans, or null if Orleans has renamed its field.</summary>
+    /// <remarks>
+    /// No feature of the connection offers the socket. Orleans' own <c>SocketConnectionOptions</c> lack
+    /// <c>TCP_USER_TIMEOUT</c>, and keep-alive alone does not end a connection that has unacknowledged data.
+    /// </remarks>
+    public static Socket? SocketOf(ConnectionContext connection)
     {
         FieldInfo? socket = connection.GetType().GetField("_socket", BindingFlags.Instance | BindingFlags.NonPublic);
-        return socket?.GetValue(connection) as Socket
-            ?? throw new MissingFieldException(connection.GetType().FullName, "_socket");
+        return socket?.GetValue(connection) as Socket;
     }
 }

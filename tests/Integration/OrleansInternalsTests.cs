@@ -7,6 +7,7 @@ using Diststore.Silo.Hosting;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Configuration;
 using Xunit.Abstractions;
 
@@ -56,10 +57,12 @@ public sealed class OrleansInternalsTests(ITestOutputHelper output)
     public async Task The_socket_of_a_connection_between_silos_gets_its_options()
     {
         int port = Ports.Free(1, [IPAddress.Loopback])[0];
-        var accepted = new TaskCompletionSource<Socket>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var accepted = new TaskCompletionSource<Socket?>(TaskCreationOptions.RunContinuationsAsynchronously);
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(settings: null);
         builder.UseOrleans(silo => silo.UseLocalhostClustering(port, 0));
-        builder.Services.Configure<SiloConnectionOptions>(NodeHostFactory.EndSilentConnections);
+        builder.Services.Configure<SiloConnectionOptions>(static options =>
+            NodeHostFactory.EndSilentConnections(options, NullLogger.Instance)
+        );
         builder.Services.Configure<SiloConnectionOptions>(options =>
             options.ConfigureSiloInboundConnection(pipeline =>
                 pipeline.Use(next =>
@@ -77,7 +80,8 @@ public sealed class OrleansInternalsTests(ITestOutputHelper output)
         using (var client = new TcpClient())
         {
             await client.ConnectAsync(IPAddress.Loopback, port);
-            Socket socket = await accepted.Task.WaitAsync(Eventually.Timeout);
+            Socket? socket = await accepted.Task.WaitAsync(Eventually.Timeout);
+            Assert.NotNull(socket);
             Assert.Equal(1, socket.GetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval));
         }
 

@@ -26,7 +26,7 @@ using Orleans.Configuration;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>Builds the host of one node: its silo, its sockets and its APIs.</summary>
-internal sealed class NodeHostFactory(
+internal sealed partial class NodeHostFactory(
     SiloSettings settings,
     IConfiguration configuration,
     ConsoleLog console,
@@ -128,7 +128,9 @@ internal sealed class NodeHostFactory(
             );
         }
 
-        silo.Configure<SiloConnectionOptions>(EndSilentConnections);
+        silo.Configure<SiloConnectionOptions>(options =>
+            EndSilentConnections(options, loggers.CreateLogger<NodeHostFactory>())
+        );
         if (settings.Identity is { } identity)
         {
             GuardPorts(silo.Services, identity);
@@ -162,15 +164,24 @@ internal sealed class NodeHostFactory(
 
     // Only the kernel can tell whether a connection works. Two silos can have two connections, and send the replies to
     // the calls of one through the other. Gateways watch their own connections, see NodePool.
-    internal static void EndSilentConnections(SiloConnectionOptions connections)
+    internal static void EndSilentConnections(SiloConnectionOptions connections, ILogger logger)
     {
-        connections.ConfigureSiloInboundConnection(static builder => builder.Use(SetOptions));
-        connections.ConfigureSiloOutboundConnection(static builder => builder.Use(SetOptions));
+        bool hasWarned = false;
+        connections.ConfigureSiloInboundConnection(builder => builder.Use(SetOptions));
+        connections.ConfigureSiloOutboundConnection(builder => builder.Use(SetOptions));
 
-        static ConnectionDelegate SetOptions(ConnectionDelegate next) =>
+        ConnectionDelegate SetOptions(ConnectionDelegate next) =>
             connection =>
             {
-                TcpOptions.SetForCluster(OrleansInternals.SocketOf(connection));
+                if (OrleansInternals.SocketOf(connection) is { } socket)
+                {
+                    TcpOptions.SetForCluster(socket);
+                }
+                else if (!Interlocked.Exchange(ref hasWarned, true))
+                {
+                    LogNoSocket(logger);
+                }
+
                 return next(connection);
             };
     }
@@ -261,4 +272,11 @@ internal sealed class NodeHostFactory(
 
         public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
+
+    [LoggerMessage(
+        3030,
+        LogLevel.Warning,
+        "Silent connections between nodes will end late: this version of Orleans hides its sockets. Report this bug"
+    )]
+    private static partial void LogNoSocket(ILogger logger);
 }
