@@ -28,7 +28,7 @@ internal sealed class CallLimiters(TimeProvider time)
 
     public ConcurrencyLimiter Reads { get; } = new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, OnThreadPool);
 
-    /// <summary>Limits the reads at a named node. They have a longer timeout, and would keep others waiting.</summary>
+    /// <summary>Limits the reads at a named node separately, because their longer timeout would delay others.</summary>
     public ConcurrencyLimiter LocalReads { get; } =
         new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, OnThreadPool);
 

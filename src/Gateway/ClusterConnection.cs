@@ -17,14 +17,12 @@ internal sealed partial class ClusterConnection(
     ILogger<ClusterConnection> logger
 ) : BackgroundService
 {
-    /// <inheritdoc/>
     public override async Task StopAsync(CancellationToken cancellationToken)
     {
         await reporter.ReportLeavingAsync();
         await base.StopAsync(cancellationToken);
     }
 
-    /// <inheritdoc/>
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // Wait until the gateway listens. If the HTTP port is in use, the operator then sees only that error, and no

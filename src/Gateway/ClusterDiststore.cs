@@ -16,8 +16,8 @@ using Orleans.Serialization;
 namespace Diststore.Gateway;
 
 /// <summary>
-/// Turns the requests for data into grain calls. <see cref="CachedReads"/> directs gets, and all else goes to the primary.
-/// <see cref="Router{TNode}"/> chooses the node, and repeats calls. Thread-safe.
+/// Turns the requests for data into grain calls. <see cref="CachedReads"/> decides where a get goes, and all other
+/// requests go to the primary. <see cref="Router{TNode}"/> chooses the node, and repeats calls. Thread-safe.
 /// </summary>
 internal sealed class ClusterDiststore : IDiststore, IMessageBus
 {
@@ -55,29 +55,25 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         _snapshots = new SnapshotBatcher(FetchSnapshotAsync, cache.Name, GatewayTimeouts.Call, time);
     }
 
-    /// <inheritdoc/>
     public string? NotReadyReason => _nodes.NotReadyReason;
 
-    /// <inheritdoc/>
     public TimeSpan TimeWithoutPrimary => _nodes.TimeWithoutPrimary;
 
-    /// <inheritdoc/>
     public bool IsIsolated => _nodes.IsIsolated;
 
     private ReadResult UnansweredRead => new(ReadOutcome.Unavailable, Entry: null, Node: "", _router.NoAnswerReason);
 
-    /// <inheritdoc/>
     public ValueTask<ReadResult> GetAsync(
         string key,
         ReadOptions options = default,
         CancellationToken cancellationToken = default
     )
     {
-        // The local cache can have entries from the time before the nodes got their access tokens.
+        // A gateway that refuses its clients serves no copies either. It may have fetched them before the nodes
+        // required access tokens.
         return _nodes.Refusal is null ? _cachedReads.GetAsync(key, options) : ValueTask.FromResult(UnansweredRead);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<MultiGetResult> ReadManyAsync(
         MultiGetRequest query,
         CancellationToken cancellationToken = default
@@ -96,7 +92,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         return await _cachedReads.ReadManyAsync(query);
     }
 
-    /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {
         return _limiters.WriteAsync(request, WriteAndCacheAsync);
@@ -125,7 +120,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         }
     }
 
-    /// <inheritdoc/>
     public async ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
     {
         // A slow query must not get its node ejected, so it has the longer timeout.
@@ -140,7 +134,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         return call.Reply ?? Refusal.Unavailable(_router.NoAnswerReason);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<PrefixDeleteResult> DeleteAsync(
         PrefixDelete request,
         CancellationToken cancellationToken = default
@@ -161,11 +154,9 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         return result;
     }
 
-    /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
         _router.AskAsync(Destination.Primary, node => node.Data.ListAsync(query));
 
-    /// <inheritdoc/>
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default
@@ -175,7 +166,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         return _router.AskAsync(Destination.Primary, node => node.Data.ReadChangesAsync(limited));
     }
 
-    /// <inheritdoc/>
     public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
         GatewayInvalidationRequest request,
         CancellationToken cancellationToken = default
@@ -205,7 +195,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
                 stopping
             );
 
-    /// <inheritdoc/>
     public ValueTask<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         _router.AskAsync(Destination.Primary, node => node.Data.CallBrokerAsync(request));
 

@@ -7,10 +7,7 @@ using Diststore.Gateway.Settings;
 
 namespace Diststore.Gateway;
 
-/// <summary>A gateway's local cache, with the settings that reads from it need.</summary>
-/// <param name="Cache">The cache; <see langword="null"/> if the gateway has none.</param>
-/// <param name="Name">The gateway's name.</param>
-/// <param name="MaxStaleness">The default staleness bound of reads.</param>
+/// <summary>A gateway's local cache, or null if it has none, with its name and its default staleness bound.</summary>
 internal sealed record GatewayCache(LocalCache? Cache, string Name, TimeSpan MaxStaleness)
 {
     public const string MeterName = "Diststore.Gateway";

@@ -7,8 +7,6 @@ namespace Diststore.Gateway;
 /// The address at which a node accepts connections of gateways, as the setting <c>Cluster:Join</c> gives it. A host
 /// name is kept unresolved, because its addresses can change.
 /// </summary>
-/// <param name="Host">An IP address or a host name.</param>
-/// <param name="Port">The port, 1 to 65535.</param>
 internal sealed record GatewayEndpoint(string Host, int Port)
 {
     /// <summary>The default of a node's setting Silo:GatewayPort.</summary>
@@ -46,6 +44,5 @@ internal sealed record GatewayEndpoint(string Host, int Port)
         return Uri.CheckHostName(host) == UriHostNameType.Dns ? new GatewayEndpoint(host, port) : null;
     }
 
-    /// <inheritdoc/>
     public override string ToString() => Host.Contains(':') ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
 }

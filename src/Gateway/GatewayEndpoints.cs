@@ -5,19 +5,14 @@ using Diststore.Server.Connections.Cluster;
 namespace Diststore.Gateway;
 
 /// <summary>Resolves the host names of the setting <c>Cluster:Join</c>. Thread-safe.</summary>
-/// <param name="endpoints">The names or addresses.</param>
-/// <param name="names">Resolves a name.</param>
-/// <param name="time">The clock.</param>
 internal sealed class GatewayEndpoints(IReadOnlyList<GatewayEndpoint> endpoints, NameCache names, TimeProvider time)
 {
-    /// <summary>The limit of names in the list.</summary>
     public const int MaxNames = 100;
 
     /// <summary>The limit of addresses per name. Further ones are ignored.</summary>
     public const int MaxAddresses = 16;
 
-    // For endpoints[i], _addresses[i] has the addresses that were last resolved. They are replaced as a whole and never
-    // modified, so readers need no lock.
+    // The last resolved addresses of each endpoint. Each array is replaced and never modified, so readers need no lock.
     private readonly IPAddress[]?[] _addresses = new IPAddress[endpoints.Count][];
 
     /// <summary>

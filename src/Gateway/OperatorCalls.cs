@@ -23,13 +23,10 @@ internal sealed partial class OperatorCalls(
 {
     private const string NoReplyReason = "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
 
-    /// <inheritdoc/>
     public string? NotReadyReason => nodes.NotReadyReason;
 
-    /// <inheritdoc/>
     public Availability Availability => nodes.Availability;
 
-    /// <inheritdoc/>
     public async ValueTask<ReadResult> GetLocalAsync(
         string? node,
         string key,
@@ -46,7 +43,6 @@ internal sealed partial class OperatorCalls(
         }
     }
 
-    /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
         string? node,
         string key,
@@ -60,14 +56,12 @@ internal sealed partial class OperatorCalls(
             )
         );
 
-    /// <inheritdoc/>
     public async ValueTask<WriteResult> DeleteLocalAsync(
         string? node,
         string key,
         CancellationToken cancellationToken = default
     ) => router.ToWriteResult(await SendOnceAsync(node, grains => grains.Data.DeleteLocalAsync(key)));
 
-    /// <inheritdoc/>
     public async ValueTask<Reply<KeysResult>> GetKeysAsync(
         string? node,
         string? after,
@@ -83,11 +77,9 @@ internal sealed partial class OperatorCalls(
         return call.Reply ?? new Refusal(code, ReasonOf(call.Outcome, node));
     }
 
-    /// <inheritdoc/>
     public ValueTask<Reply<Guid>> StartBackupAsync(CancellationToken cancellationToken = default) =>
         router.AskAsync(Destination.AnyNode, static grains => grains.Admin.StartBackupAsync());
 
-    /// <inheritdoc/>
     public async ValueTask<BackupPart> ReadBackupAsync(
         string node,
         Guid id,
@@ -98,11 +90,9 @@ internal sealed partial class OperatorCalls(
         return call.Reply ?? new BackupPart(Bytes: null);
     }
 
-    /// <inheritdoc/>
     public async ValueTask EndBackupAsync(string node, Guid id) =>
         await router.CallNamedAsync(node, grains => grains.Admin.EndBackupAsync(id));
 
-    /// <inheritdoc/>
     public async Task<ClusterStats> GetStatsAsync()
     {
         var call = await router.ReadAsync(Destination.AnyNode, static grains => grains.Admin.GetStatsAsync());
@@ -115,48 +105,41 @@ internal sealed partial class OperatorCalls(
         };
     }
 
-    /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
         var call = await router.ReadAsync(Destination.AnyNode, static grains => grains.Admin.GetHotKeysAsync());
         return call.Reply ?? new HotKeys(Node: "", RequestsPerSecond: 0, Keys: [], Ranks: []);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
         var call = await router.ReadAsync(Destination.AnyNode, grains => grains.Admin.GetEventsAsync(limit));
         return call.Reply ?? new EventList(Node: "", Events: []);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
     {
         var call = await router.ReadAsync(Destination.AnyNode, static grains => grains.Admin.GetStatusAsync());
         return call.Reply ?? new ClusterStatus(Masters: null, Nodes: [], Node: "", Availability);
     }
 
-    /// <inheritdoc/>
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default) =>
         node is null
             ? RoleResult.Refused(RefusalCode.NotAllowed, "a gateway has no role; name the node with ?node=NAME")
             : await ChangeRoleAsync(node, static grains => grains.Admin.StepDownAsync());
 
-    /// <inheritdoc/>
     public ValueTask<RoleResult> ForceElectionAsync(
         string node,
         bool acceptsDataLoss,
         CancellationToken cancellationToken = default
     ) => ChangeRoleAsync(node: null, grains => grains.Admin.ForceElectionAsync(node, acceptsDataLoss));
 
-    /// <inheritdoc/>
     public ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
         TimeSpan time,
         CancellationToken cancellationToken = default
     ) => ChangeRoleAsync(node: null, grains => grains.Admin.MaintainAsync(node, time));
 
-    /// <inheritdoc/>
     public async ValueTask ReportAsync(OperatorRequest request)
     {
         try
@@ -174,7 +157,6 @@ internal sealed partial class OperatorCalls(
         }
     }
 
-    /// <inheritdoc/>
     public async Task<ConfigurationResult> ChangeAsync(ConfigurationChange change)
     {
         var call = await router.SendOnceAsync(Destination.AnyNode, grains =>

@@ -27,11 +27,7 @@ internal sealed class SiloConnection : INodeConnection<NodeGrains>
     private ConnectionContext? _socket;
     private long _receivedAt;
 
-    /// <param name="endpoint">The silo's endpoint for gateways.</param>
-    /// <param name="configuration">Each poll asks for a newer version than this one.</param>
-    /// <param name="configure">Adds the settings that all clients share.</param>
-    /// <param name="onRetry">Receives the failure of each attempt to connect that is repeated.</param>
-    /// <param name="time">The clock.</param>
+    // configure adds the settings that all clients share. onRetry receives each failure to connect that is retried.
     public SiloConnection(
         IPEndPoint endpoint,
         ConfigurationCopy configuration,
@@ -48,7 +44,7 @@ internal sealed class SiloConnection : INodeConnection<NodeGrains>
             client.UseStaticClustering(endpoint);
             client.Configure<ConnectionOptions>(static options =>
             {
-                options.ConnectionRetryDelay = TimeSpan.Zero; // ShouldRetryAsync pauses
+                options.ConnectionRetryDelay = TimeSpan.Zero; // ShouldRetryAsync makes the pause
                 options.OpenConnectionTimeout = OpenTimeout;
             });
             client.Configure<ClientConnectionOptions>(options =>
@@ -108,7 +104,7 @@ internal sealed class SiloConnection : INodeConnection<NodeGrains>
         }
     }
 
-    // A new client costs about 0.1 s of processor time, so this one tries again while no socket has been opened.
+    // Retries until a socket has been opened, because a new client would cost about 0.1 s of processor time.
     private async Task<bool> ShouldRetryAsync(Exception exception, Action<Exception> onRetry, CancellationToken stop)
     {
         if (Volatile.Read(ref _socket) is not null)
@@ -123,7 +119,8 @@ internal sealed class SiloConnection : INodeConnection<NodeGrains>
 
     private async Task ServeAsync(ConnectionContext socket, ConnectionDelegate next)
     {
-        // On a second connection, Orleans would send calls that the gateway has given up, perhaps to another node.
+        // Refuses a second connection. Orleans would use it for calls that the gateway has already given up, and
+        // another node may have the address by now.
         if (Interlocked.CompareExchange(ref _socket, socket, comparand: null) is not null)
         {
             throw new ConnectionAbortedException("the connection to the node was lost");

@@ -17,7 +17,7 @@ internal sealed partial class StatsReporter(
     ILogger<StatsReporter> logger
 )
 {
-    // If a machine fails with the gateway and one of these nodes, the other node still notices the gateway's silence.
+    // Two nodes get each report. If the gateway fails together with one of them, the other still notices its silence.
     private const int Receivers = 2;
 
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);

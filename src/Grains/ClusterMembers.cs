@@ -3,9 +3,6 @@ namespace Diststore.Grains;
 /// <summary>
 /// Provides the live nodes from the cluster's membership. A silo's name is the name of its node. Thread-safe.
 /// </summary>
-/// <param name="membership">The silos.</param>
-/// <param name="local">This silo.</param>
-/// <param name="self">The name of this node.</param>
 public sealed class ClusterMembers(IClusterMembershipService membership, ILocalSiloDetails local, string self)
 {
     // Built from the latest membership snapshot. If two threads race, each builds a MemberSet, which is harmless.

@@ -10,15 +10,9 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Grains;
 
 /// <summary>
-/// Collects the statistics of the cluster: asks all live nodes at once. A node that does not answer in time is reported
-/// as unreachable. Thread-safe.
+/// Collects the statistics of all live nodes. A node that does not answer in time is reported as unreachable.
+/// Thread-safe.
 /// </summary>
-/// <param name="self">This node.</param>
-/// <param name="grains">Reaches the other nodes.</param>
-/// <param name="members">The live nodes.</param>
-/// <param name="time">The clock.</param>
-/// <param name="logger">The log.</param>
-/// <param name="requestStats">Measures the requests of this node's clients.</param>
 internal sealed partial class ClusterMonitor(
     Node self,
     IGrainFactory grains,
@@ -33,7 +27,6 @@ internal sealed partial class ClusterMonitor(
     /// <summary>The gateways that report to this node.</summary>
     public GatewayReports Gateways { get; } = new(time);
 
-    /// <inheritdoc/>
     public async Task<ClusterStats> GetStatsAsync()
     {
         NodeReply[] nodes = await AskNodesAsync(withHotKeys: false);
@@ -62,7 +55,6 @@ internal sealed partial class ClusterMonitor(
         return [.. nodes.SelectMany(static node => node.Stats!.Gateways).Select(static report => report.Id)];
     }
 
-    /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
         NodeReply[] nodes = await AskNodesAsync(withHotKeys: true);
@@ -92,8 +84,7 @@ internal sealed partial class ClusterMonitor(
 
         int[] holderCounts = [.. holders.Select(static ofKey => ofKey.Length)];
 
-        // The primary holds every replicated key, so the number of its keys is the number of keys in the cluster. The
-        // result is 0 if no primary answered.
+        // The primary holds every key of the cluster. The count is 0 if no primary answered.
         long clusterKeyCount = nodes.Max(static node =>
             node.Stats is { Role: NodeRole.Primary } primary ? primary.Keys : 0
         );

@@ -11,8 +11,8 @@ internal sealed class GatewayReports(TimeProvider time)
     public const int MaxGateways = 256;
 
     /// <summary>
-    /// The time after which a report expires, so that its gateway is no longer shown. A gateway reports every two
-    /// seconds, which is five times within this time.
+    /// The time after which a report expires, so that its gateway is no longer shown. A gateway reports five times
+    /// within it.
     /// </summary>
     public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
 

@@ -9,10 +9,8 @@ namespace Diststore.Grains;
 /// <summary>
 /// Checks the requests of gateways. A gateway has checked its clients' requests already, but a node does not trust that
 /// check. For instance, a key with a NUL character could address a system key, and a malformed transaction would crash
-/// the primary.
+/// the primary. Without an engine, all commands are invalid.
 /// </summary>
-/// <param name="maxValueBytes">The largest value that clients may write.</param>
-/// <param name="engine">Checks commands. Without it, all commands are invalid.</param>
 internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
 {
     private const int MaxContentTypeLength = 255;
@@ -20,14 +18,13 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     private const int MaxGatewayNameLength = 255;
     private const int MaxStatusCharacters = 16 * 1024;
 
-    // A request can need this many times the limit for its arguments, besides its longest value. A key counts as an
-    // argument and as a string.
+    // Besides its longest value, a request may have this many times the bytes that its arguments may have. The factor
+    // is needed because a request holds more than its arguments: for instance, each key a second time as a string.
     private const long SizeFactor = 8;
 
     // Far above any real time. The primary adds these times up, and the sum must not overflow.
     private static readonly TimeSpan MaxExpectedCost = TimeSpan.FromDays(1);
 
-    /// <summary>Checks a key.</summary>
     /// <exception cref="ArgumentException">The key is invalid.</exception>
     public static void Check(string key)
     {
@@ -37,7 +34,6 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
     }
 
-    /// <summary>Checks keys and their number.</summary>
     /// <exception cref="ArgumentException">There are too many keys, or a key is invalid.</exception>
     public static void Check(string[] keys, int max)
     {
@@ -48,7 +44,6 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
     }
 
-    /// <summary>Checks the state that a gateway reports.</summary>
     /// <exception cref="ArgumentException">A text is missing, or the report is too large.</exception>
     public static void Check(GatewayStatus status)
     {
@@ -61,7 +56,6 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
         }
     }
 
-    /// <summary>Checks the statistics that a gateway reports.</summary>
     /// <exception cref="ArgumentException">The report is too large, or a number or a hot key is invalid.</exception>
     public static void Check(ProcessStats stats)
     {
@@ -80,8 +74,8 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     }
 
     /// <summary>
-    /// Returns the refusal of a checked request that is too large for this node, or null. The gateway may have a higher
-    /// limit. An exception would make it avoid this node.
+    /// Returns a refusal if a checked request is too large for this node, and otherwise null. This is no exception,
+    /// because a gateway with a higher limit would then avoid this node.
     /// </summary>
     public WriteResult? RefusalIfTooLarge(WriteRequest request, string node)
     {
@@ -226,7 +220,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     private static bool HasDuplicateKeys(Write[] operations) =>
         operations.Length > 1 && operations.DistinctBy(static operation => operation.Key).Count() < operations.Length;
 
-    // The engine comes first, because the properties of a malformed command throw.
+    // The engine checks the commands first, because the properties of a malformed command throw.
     private bool IsValid(CommandRequest request)
     {
         bool hasEmptyPipeline = request.Pipelines.Any(static pipeline => pipeline is null or []);

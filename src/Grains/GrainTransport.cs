@@ -23,10 +23,10 @@ public sealed class GrainTransport(
     Serializer serializer
 ) : ITransport
 {
-    // With more names, _nodes is cleared. Otherwise it would grow as long as nodes come and go under new names.
+    // _nodes is cleared at this size. Otherwise it would grow as long as nodes come and go under new names.
     private const int MaxNames = 4096;
 
-    private readonly ConcurrentDictionary<string, PeerCalls> _nodes = new(); // one for each node seen
+    private readonly ConcurrentDictionary<string, PeerCalls> _nodes = new();
 
     /// <inheritdoc/>
     public IReadOnlyList<string> Members => members.Current.Names;

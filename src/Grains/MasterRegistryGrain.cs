@@ -33,8 +33,9 @@ internal sealed partial class MasterRegistryGrain(
 {
     private const string TypeName = "masterregistry";
 
-    private MasterRegistry _registry = null!; // grain scheduler only; created on activation
-    private IGrainTimer _timer = null!; // likewise
+    // Created on activation. Grain scheduler only.
+    private MasterRegistry _registry = null!;
+    private IGrainTimer _timer = null!;
 
     private readonly RetryLog _tickLogFilter = new();
 

@@ -12,9 +12,6 @@ public sealed class MemberSet
     private readonly FrozenDictionary<string, SocketAddress> _endpointsByName;
     private readonly FrozenDictionary<SocketAddress, string> _namesByEndpoint;
 
-    /// <param name="snapshot">The membership.</param>
-    /// <param name="self">The name of this node.</param>
-    /// <param name="local">The silo of this node.</param>
     internal MemberSet(ClusterMembershipSnapshot snapshot, string self, SiloAddress local)
     {
         Snapshot = snapshot;
@@ -92,14 +89,13 @@ public sealed class MemberSet
             return _silosByName.GetValueOrDefault(name);
         }
 
-        // The name is a key from KeyOf.
         return Snapshot.Members.Keys.FirstOrDefault(silo => name.AsSpan(1).SequenceEqual(silo.ToParsableString()));
     }
 
     /// <summary>
-    /// Decides between two silos of the same name. Returns true if <paramref name="one"/> wins. At the same endpoint,
-    /// the silo that started later wins, because the earlier one must be dead. At different endpoints, the silo that
-    /// started earlier wins; with equal start times, the lower address wins. A silo's generation is its start time.
+    /// Returns true if <paramref name="one"/> keeps the name that both silos have. At the same endpoint, the later silo
+    /// keeps it, because the earlier one must be dead. At different endpoints, the earlier silo keeps it, or else the
+    /// one with the lower address. A silo's generation is its start time.
     /// </summary>
     public static bool HasPrecedenceOver(SiloAddress one, SiloAddress other)
     {

@@ -20,9 +20,9 @@ internal sealed class NodePlacement : PlacementStrategy
 }
 
 /// <summary>
-/// Finds a grain's silo by the node name in the grain's key. Fails with <see cref="NodeNotFoundException"/> for an
-/// unknown name. Orleans passes this exception to the caller at once. With an exception type of Orleans, Orleans would
-/// first retry for a while. <see cref="MembersGrain"/> names no node, and runs in the silo that has got the call.
+/// Finds a grain's silo by the node name in the grain's key. An unknown name fails at once with
+/// <see cref="NodeNotFoundException"/>, whereas Orleans would retry after one of its own exceptions.
+/// <see cref="MembersGrain"/> names no node, and runs in the silo that has received the call.
 /// </summary>
 internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacementDirector
 {

@@ -15,17 +15,14 @@ public static class OrleansInternals
     public static ReadOnlySpan<byte> HostedClientPrefix => "hosted-"u8;
 
     /// <summary>The interface through which every client reads the cluster's manifest.</summary>
-    /// <remarks>It is internal, so <c>typeof</c> cannot name it.</remarks>
     public const string ManifestInterface = "Orleans.Runtime.IClusterManifestSystemTarget";
 
     /// <summary>The interface through which a client cancels a call.</summary>
-    /// <remarks>It is internal too.</remarks>
     public const string CancellationInterface = "Orleans.Runtime.IGrainCallCancellationExtension";
 
     /// <summary>
     /// The interface that a test cluster of Orleans calls when it starts. Only silos in tests have it.
     /// </summary>
-    /// <remarks>It is internal too.</remarks>
     public const string TestInterface = "Orleans.Runtime.TestHooks.ITestHooks";
 
     /// <summary>Returns the socket of a connection of Orleans, or null if Orleans has renamed its field.</summary>

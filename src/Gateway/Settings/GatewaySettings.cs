@@ -4,7 +4,6 @@ using Diststore.Server.Settings;
 
 namespace Diststore.Gateway.Settings;
 
-/// <summary>The settings of the gateway.</summary>
 internal sealed record GatewaySettings : CommonSettings
 {
     public GatewaySettings()
@@ -25,7 +24,6 @@ internal sealed record GatewaySettings : CommonSettings
     public PeerIdentity? Identity =>
         Security.ClusterKey is { } key ? ClusterKey.ParseGatewaySetting(key, Node.Name) : null;
 
-    /// <summary>Reads the settings from a configuration.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
     public static GatewaySettings Read(IConfiguration configuration)
     {

@@ -18,7 +18,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     // The minimum time between two reads of the other nodes' events.
     private static readonly TimeSpan ReadPeriod = TimeSpan.FromSeconds(1);
 
-    // The minimum time between two sendings of new events.
+    // The minimum time between two messages with new events.
     private static readonly TimeSpan SendPeriod = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(500);
 
@@ -29,8 +29,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private readonly ILogger _logger;
     private readonly SharedResult<bool> _sharedReadOfOthers; // the result is true if all other nodes replied
 
-    // The last page that was read from each node, without its events. The next read continues after the page's Log (the
-    // id of the node's event log) and Through (a revision of that event log).
+    // The last page that was read from each node, without its events. The next read continues after it.
     private readonly ConcurrentDictionary<string, EventPage> _lastPageByNode = new();
 
     // The last page that this node has sent, without its events. This field needs no lock, because StopAsync sends only
@@ -65,14 +64,12 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
 
     private IEnumerable<string> Others => _members.Current.Names.Where(name => name != _members.Current.Self);
 
-    /// <inheritdoc/>
     public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
         await _sharedReadOfOthers.GetAsync().WaitAsync(cancellationToken);
         return new EventList(_members.Current.Self, _eventLog.Latest(limit), LastBackup);
     }
 
-    /// <inheritdoc/>
     public ValueTask ReportAsync(OperatorRequest request)
     {
         _eventLog.Recorder.Requested(request);
@@ -117,8 +114,8 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     {
         while (true)
         {
-            // NextRecorded is read first. So the task also completes for an event that is recorded during the sending
-            // or the delay.
+            // NextRecorded is read first. Otherwise the loop would miss an event that is recorded while it sends or
+            // pauses.
             Task next = _eventLog.NextRecorded;
             await SendNewEventsAsync();
             await Task.Delay(SendPeriod, _time, stopping);
@@ -157,8 +154,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         }
     }
 
-    // Returns false if the node does not reply in time. No event is lost by a failed call, because the node that has
-    // missed the event fetches it in its next ReadOthersAsync.
+    // Returns false if the node does not reply in time. A node that misses an event fetches it with its next read.
     private async Task<bool> TryCallAsync(string node, Func<IMonitorGrain, Task> call)
     {
         try

@@ -22,7 +22,7 @@ public sealed class EventLog
     private readonly Guid _eventLogId = Guid.NewGuid();
     private readonly Lock _lock = new();
 
-    // The events by id. This and all following fields are guarded by _lock.
+    // The events by id. Guarded by _lock, like all following fields.
     private readonly Dictionary<string, StoredEvent> _events = [];
 
     // For each kind of event: the timestamp at which its current minute began, and the number of events since then.
@@ -31,9 +31,7 @@ public sealed class EventLog
     private long _ownEventCount; // makes the ids of this node's events unique
     private TaskCompletionSource _nextRecorded = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Creates an empty event log.</summary>
-    /// <param name="node">The node's name.</param>
-    /// <param name="time">The clock.</param>
+    /// <summary>Creates an empty event log for the node of that name.</summary>
     public EventLog(string node, TimeProvider time)
     {
         Node = node;
