@@ -7,7 +7,7 @@ namespace Diststore.Simulation;
 /// Proves that the simulation detects protocol bugs. Each patch in <c>Mutations/</c> breaks one rule in a copy of the
 /// source, and some seed must detect it within eight minutes. The seed in <c>seeds.txt</c> runs first.
 /// <c>DISTSTORE_BUG_SEEDS=N</c> sets the number of seeds (8000). <c>DISTSTORE_RECORD_SEEDS=1</c> updates
-/// <c>seeds.txt</c>; use it after a change of Core.
+/// <c>seeds.txt</c>; use it after a change of the protocol.
 /// </summary>
 [Trait("Part", "mutations")]
 public sealed class MutationTests(PatchedCopy copy, ITestOutputHelper output) : IClassFixture<PatchedCopy>

@@ -6,7 +6,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
-using Diststore.Core.Tests.Model;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Cluster.Nodes.WhoHas;
