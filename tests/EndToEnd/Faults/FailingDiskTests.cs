@@ -12,7 +12,7 @@ namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>
 /// Full and failing disks of a primary and of the last master. <see cref="DiskTests"/> covers the secondary. The tests
-/// of Core and Storage cover each failure of a store.
+/// of Cluster and Storage cover each failure of a store.
 /// </summary>
 [Trait("Part", "faults")]
 public sealed class FailingDiskTests(ITestOutputHelper output)
