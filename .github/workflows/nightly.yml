@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, newcomer, processes, runbooks, faults, failovers, redis, jobs, mutations, seeds-1, seeds-2, seeds-3, seeds-4, fuzz, volume-1, volume-2, package, containers]
+        part: [lint, newcomer, processes, membership, operations, runbooks, faults, failovers, redis, jobs, mutations, seeds-1, seeds-2, seeds-3, seeds-4, fuzz, volume-1, volume-2, package, containers]
     # As in ci.yml. Overlay mounts need the volumes, because the container's root is an overlay itself.
     container:
       image: node:22-bookworm
