@@ -105,7 +105,10 @@ internal sealed partial class ClusterMonitor(
         IEnumerable<GatewayReport> gateways = withHotKeys
             ? GatewayReports.LimitKeys(reports)
             : reports.Select(GatewayReports.WithoutKeys);
-        return new NodeStats(stats, [.. gateways], state.Role, state.Keys, self.SyncProgress, self.ReadDiskStats());
+
+        // On the scheduler of AdminGrain, a disk that hangs would block all calls of operators.
+        DiskStats disk = await Task.Run(self.ReadDiskStats);
+        return new NodeStats(stats, [.. gateways], state.Role, state.Keys, self.SyncProgress, disk);
     }
 
     private static MemberStats ToMemberStats(NodeReply node)

@@ -93,7 +93,14 @@ public sealed class MemoryStore : IStore
     public DiskNeeds RecentNeeds => default;
 
     /// <inheritdoc/>
-    public DiskStats ReadDiskStats() => new(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
+    public DiskStats ReadDiskStats()
+    {
+        OnReadDiskStats?.Invoke();
+        return new DiskStats(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
+    }
+
+    /// <summary>Runs in <see cref="ReadDiskStats"/>, and may block as a disk that hangs does.</summary>
+    public Action? OnReadDiskStats { get; set; }
 
     /// <inheritdoc/>
     public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>

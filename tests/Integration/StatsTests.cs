@@ -4,6 +4,7 @@ using Diststore.Cluster.Nodes;
 using Diststore.Contracts;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
@@ -17,6 +18,34 @@ public sealed class StatsTests(ITestOutputHelper output)
 {
     private const int Keys = 400;
     private const int HotKeys = 8;
+
+    [Fact]
+    public async Task A_disk_that_hangs_in_the_statistics_does_not_block_other_calls_of_operators()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 1);
+        var store = (MemoryStore)nodes.Silos[0].SiloHost.Services.GetRequiredService<IStore>();
+        var isHanging = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var isMended = new TaskCompletionSource();
+        store.OnReadDiskStats = () =>
+        {
+            isHanging.TrySetResult();
+            isMended.Task.Wait();
+        };
+
+        IAdminGrain admin = nodes.Client.GetGrain<IAdminGrain>(nodes.Nodes[0].Name);
+        Task<ClusterStats> stats = admin.GetStatsAsync();
+        try
+        {
+            await isHanging.Task.WaitAsync(Eventually.Timeout);
+            await admin.GetStatusAsync().WaitAsync(Eventually.Timeout);
+        }
+        finally
+        {
+            isMended.SetResult();
+        }
+
+        await stats;
+    }
 
     [Fact]
     public async Task Hot_keys_are_on_all_nodes_and_the_others_on_the_masters()

@@ -418,7 +418,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// </summary>
     public ValueTask<EntryHeader?[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
 
-    /// <summary>Returns the state of the disk. Thread-safe.</summary>
+    /// <summary>Returns the state of the disk. Thread-safe. Blocks while the disk hangs.</summary>
     public DiskStats ReadDiskStats() => _context.Store.ReadDiskStats();
 
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>. Any thread.</summary>
