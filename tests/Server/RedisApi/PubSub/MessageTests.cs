@@ -174,10 +174,14 @@ public sealed class MessageTests
     public async Task A_gap_disconnects_the_subscribers_and_the_next_one_begins_anew()
     {
         var gap = new TaskCompletionSource<Reply<MessageReply>>();
+        int polls = 0;
         await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
         {
             OnExchange = async request =>
-                request.IsUrgent || gap.Task.IsCompleted ? await node.CallBrokerAsync(request) : await gap.Task,
+            {
+                bool isFirstPoll = !request.IsUrgent && Interlocked.Increment(ref polls) == 1;
+                return isFirstPoll ? await gap.Task : await node.CallBrokerAsync(request);
+            },
         });
         using Wire subscriber = await server.ConnectAsync();
         using Wire next = await server.ConnectAsync();
