@@ -7,6 +7,9 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 work=$(mktemp -d "${TMPDIR:-/tmp}/diststore-bench.XXXXXX")
 pids=()
+# How long a new node needs load, on two cores, until .NET has compiled its code.
+# shellcheck disable=SC2034 # used by other scripts
+warm_up_seconds=90
 # use_ports BASE: sets the ten ports from BASE on, the addresses and a new cluster key. They are below the kernel's ephemeral
 # ports.
 use_ports() {

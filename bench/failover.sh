@@ -174,6 +174,7 @@ sicken() {
 sicken_new_cluster() {
   local round name
   start_anew
+  if [[ $1 != first ]]; then sleep $warm_up_seconds; fi
   for ((round = 0; round < $2; round++)); do sicken "$1"; done
   end_writing
   for name in gateway silo-{1,2,3}; do stop "$name"; done
@@ -227,7 +228,7 @@ if wants killed stopped both secondary small; then
   start_silos
   say "warming up"
   write_on v1 "${nodes[@]}"
-  sleep 10
+  sleep $warm_up_seconds
   end_writing
 fi
 if wants killed; then rounds_of killed "$rounds" lose kill; fi

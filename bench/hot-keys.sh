@@ -60,7 +60,7 @@ record() {
 cell() { echo "$(rounded_median "$1"), $(met "$(median "$work/$1.rates")" '<=' "$2")"; }
 
 for_all_keys "$primary" 'INCR key:%09g'
-for place in node gateway; do record $place zipf; done # warms up
+for place in node gateway; do seconds=$((warm_up_seconds / 2)) record $place zipf; done # warms up
 
 echo "\`bench/hot-keys.sh $rounds $seconds\`: medians, $(nproc) cores for all processes."
 echo

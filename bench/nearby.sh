@@ -9,8 +9,7 @@
 # The two machines are network namespaces. All packets between them pass VDE's wirefilter, also those of cache misses and
 # of the replication. Unlike netem, it needs no kernel module. It counts whole milliseconds, so it delays one direction.
 #
-# The node warms up for 2 * ROUNDS * SECONDS, which should be a minute. Prints a table in Markdown. Needs root. Installs
-# Valkey like redis.sh.
+# Prints a table in Markdown. Needs root. Installs Valkey like redis.sh.
 #
 #   bench/nearby.sh [ROUNDS [SECONDS [KEYS]]]        default: 3 rounds of 10 s, 10,000 keys; about five minutes
 set -euo pipefail
@@ -104,8 +103,8 @@ create_network
 idle=$(round_trip)
 start_diststore
 start_valkeys
-say "warming up for $((2 * rounds * seconds)) s"
-seconds=$((2 * rounds * seconds)) record node 50
+say "warming up for $warm_up_seconds s"
+seconds=$warm_up_seconds record node 50
 
 echo "\`bench/nearby.sh $rounds $seconds $keys\`: medians, values of 100 bytes, $writes_per_second writes a second," \
   "$(nproc) cores for all processes, $disk."

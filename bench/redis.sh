@@ -9,8 +9,7 @@
 #   slow     the same on a simulated slow disk (slow-disk.c), with a fiftieth of the keys, because Kvrocks fills slowly;
 #            both parts together draw docs/images/speed.svg
 #   latency  a lone writer, and random arrivals, on both disks; for BENCH_COMPARE
-#   gateway  GET, SET and jobs of BullMQ through a gateway, on both disks, against Valkey behind HAProxy and a cache node;
-#            it warms up for 3 * ROUNDS * SECONDS, which should be more than a minute
+#   gateway  GET, SET and jobs of BullMQ through a gateway, on both disks, against Valkey behind HAProxy and a cache node
 #   costs    thread switches and processor time for each write, on each node
 #   queues   LPUSH, RPOP and a rate limit's script, against our own SET
 #   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
@@ -144,6 +143,20 @@ record() {
   add_round "$1" "$work/figures"
 }
 
+# Sends all kinds of load at once. Few connections leave processor time for the compiler.
+warm_up_nodes() {
+  local seconds=$warm_up_seconds reads pipelines
+  say "warming up for $seconds s"
+  address[every]=${address[all]},${address[cache]}
+  rate every get 4 1 1000 >/dev/null &
+  reads=$!
+  rate primary get 1 16 >/dev/null &
+  pipelines=$!
+  rate all set 10 1 1000 >/dev/null
+  wait $reads
+  wait $pipelines
+}
+
 # compare_peers DISK CASE...: prints a table, adds its ratios to the chart, and stops the peers.
 compare_peers() {
   local row
@@ -151,7 +164,7 @@ compare_peers() {
     say "filling $server"
     rate $server fill 50 64 >/dev/null
   done
-  seconds=$((rounds * seconds)) rate all set 50 1 1000 >/dev/null # warms up
+  warm_up_nodes
   echo
   echo "| $1: a second (99 % in ms) | Diststore | Valkey | Valkey, default | Kvrocks | ratio to Valkey | target |"
   echo "| --- | --- | --- | --- | --- | --- | --- |"
@@ -222,9 +235,9 @@ start_behind_one_address() {
   address[both]=${address[gateway]},${address[other]}
 }
 
-# Sends all kinds of load at once. Few connections leave processor time for the compiler.
+# Like warm_up_nodes, with the loads of the gateway.
 warm_up_gateway() {
-  local seconds=$((3 * rounds * seconds)) reads writes
+  local seconds=$warm_up_seconds reads writes
   say "warming up for $seconds s"
   rate gateway fill 50 16 1000 >/dev/null
   rate both get 4 1 1000 >/dev/null &
