@@ -36,7 +36,8 @@ internal static class SkewedReads
         );
         return 0;
 
-        Uri UriOf(int node, int rank) => new($"{urls[node]}/v1/kv/skewed/{urls.Length}/{rank}");
+        // Each row has keys of its own, so that it finds no copies of an earlier row.
+        Uri UriOf(int node, int rank) => new($"{urls[node]}/v1/kv/skewed/{urls.Length}/{readsPerWrite}/{rank}");
 
         async ValueTask RequestAsync(int index, CancellationToken cancellationToken)
         {
