@@ -4,7 +4,7 @@
 # if a read goes backwards, lacks an own write, or is older than the staleness bound. The last row is a session of the
 # .NET client, which reads unchanged keys and writes ten times a second. Prints a table in Markdown.
 #
-#   bench/hot-keys.sh [ROUNDS [SECONDS]]        default: 3 rounds of 10 s; about five minutes
+#   bench/hot-keys.sh [ROUNDS [SECONDS]]        default: 3 rounds of 10 s; about six minutes
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
@@ -60,7 +60,7 @@ record() {
 cell() { echo "$(rounded_median "$1"), $(met "$(median "$work/$1.rates")" '<=' "$2")"; }
 
 for_all_keys "$primary" 'INCR key:%09g'
-for place in node gateway; do seconds=$((warm_up_seconds / 2)) record $place zipf; done # warms up
+for place in node gateway; do seconds=$((warm_up_seconds / 2)) record $place zipf; done # warms up, half of the time at each
 
 echo "\`bench/hot-keys.sh $rounds $seconds\`: medians, $(nproc) cores for all processes."
 echo
