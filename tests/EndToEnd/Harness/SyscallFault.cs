@@ -32,6 +32,10 @@ internal sealed class SyscallFault : IDisposable
     public static Task<SyscallFault> InjectAsync(ChildProcess process, string calls, string error) =>
         TraceAsync(process, calls, $"error={error}");
 
+    /// <summary>Kills the program at its next such call on one file or folder, before the call takes effect.</summary>
+    public static Task<SyscallFault> KillAtAsync(ChildProcess process, string calls, string path) =>
+        TraceAsync(process, calls, "error=EIO:signal=KILL", "-P", path);
+
     /// <summary>Begins to delay the end of calls.</summary>
     public static Task<SyscallFault> DelayAsync(ChildProcess process, string calls, TimeSpan delay) =>
         TraceAsync(
@@ -40,11 +44,27 @@ internal sealed class SyscallFault : IDisposable
             string.Create(CultureInfo.InvariantCulture, $"delay_exit={delay.TotalMicroseconds:F0}")
         );
 
-    private static async Task<SyscallFault> TraceAsync(ChildProcess process, string calls, string fault)
+    private static async Task<SyscallFault> TraceAsync(
+        ChildProcess process,
+        string calls,
+        string fault,
+        params string[] filter
+    )
     {
         var directory = new TempDirectory();
         string id = process.Id.ToString(CultureInfo.InvariantCulture);
-        string[] command = ["strace", "-f", "-p", id, "-e", $"trace={calls}", "-e", $"inject={calls}:{fault}"];
+        string[] command =
+        [
+            "strace",
+            "-f",
+            "-p",
+            id,
+            "-e",
+            $"trace={calls}",
+            "-e",
+            $"inject={calls}:{fault}",
+            .. filter,
+        ];
         var tracing = new SyscallFault(directory, ChildProcess.Start(directory.Path, "strace", command));
         await Eventually.TrueAsync(
             () =>

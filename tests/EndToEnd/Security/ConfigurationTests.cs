@@ -228,21 +228,17 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
         await File.WriteAllTextAsync(_folder["export"], await RunAsync(node.Http, "config export"));
         Assert.Contains("Edit Security:TokensFile", await RunAsync(node.Http, "config apply export", exitCode: 5));
 
-        // The second fsync, that of the folder, follows the rename.
-        foreach (
-            (string call, int number, int status) in new[]
-            {
-                ("fsync", 1, 200),
-                ("/^rename", 1, 200),
-                ("fsync", 2, 401),
-            }
-        )
+        // Each step names its path, because the store fsyncs other files at any time. The folder follows the rename.
+        string newFile = Path.Combine(data.Path, "configuration.json.new");
+        (string, string, int)[] steps =
+        [
+            ("fsync", newFile, 200),
+            ("/^rename", newFile, 200),
+            ("fsync", data.Path, 401),
+        ];
+        foreach ((string call, string path, int status) in steps)
         {
-            using SyscallFault kill = await SyscallFault.InjectAsync(
-                node.Process,
-                call,
-                $"EIO:signal=KILL:when={number}"
-            );
+            using SyscallFault kill = await SyscallFault.KillAtAsync(node.Process, call, path);
             await RunAsync(node.Http, "token revoke shop", exitCode: 4);
             await RestartAsync();
             await AssertStatusAsync(status, shop, node.Http);
