@@ -84,10 +84,11 @@ public sealed partial class SickMasterTests(ITestOutputHelper output)
         await using SickCluster cluster = await SickCluster.StartAsync(output);
         double healthyRate = await cluster.MeasureRateAsync();
 
+        // The node may get no CPU between two stalls. Together they must stay below the 450 ms after which it is lost.
         await SickCluster.StallAsync(
             cluster[role],
-            stall: TimeSpan.FromMilliseconds(300),
-            period: TimeSpan.FromMilliseconds(320),
+            stall: TimeSpan.FromMilliseconds(200),
+            period: TimeSpan.FromMilliseconds(220),
             until: FollowAdviceAsync(cluster, cluster[role], healthyRate)
         );
     }
