@@ -36,6 +36,7 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         (ClusterView before, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={ports[1]}");
+        string Tails() => $"{gateway.Process.Output}\n{cluster.Tails()}";
         await using PlainClients atNode = await PlainClients.StartAsync(new(third.Address, ports[0]));
         await using PlainClients atGateway = await PlainClients.StartAsync(new(IPAddress.Loopback, ports[1]));
         var load = new SteadyLoad(third.Http, gateway.Http);
@@ -62,10 +63,10 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
             await clients;
         }
 
-        await atNode.WaitForStepsAsync(cluster);
-        await atGateway.WaitForStepsAsync(cluster);
+        await atNode.WaitForStepsAsync(Tails);
+        await atGateway.WaitForStepsAsync(Tails);
         output.WriteLine($"{load.Answered} HTTP requests\n{atNode}\n{atGateway}\n{load}");
-        Assert.True(load.Failed == 0, $"{load.Failed} requests failed\n{gateway.Process.Tail()}\n{cluster.Tails()}");
+        Assert.True(load.Failed == 0, $"{load.Failed} requests failed\n{Tails()}");
         Assert.Equal(before.Masters, (await third.Http.ClusterAsync()).Masters);
         Assert.DoesNotContain(visitors, static node => node.HasLogged("The registry runs on this node"));
 

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
-using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -41,8 +40,8 @@ internal sealed class PlainClients : IAsyncDisposable
         return clients;
     }
 
-    /// <summary>Waits until each client has done further steps. Fails if a client has failed.</summary>
-    public async Task WaitForStepsAsync(ProcessCluster cluster)
+    /// <summary>Waits until each client has done further steps. Fails, with these logs, if a client has failed.</summary>
+    public async Task WaitForStepsAsync(Func<string> logs)
     {
         Dictionary<string, int> goals = _sent.ToDictionary(
             static kind => kind.Key,
@@ -52,10 +51,15 @@ internal sealed class PlainClients : IAsyncDisposable
             () =>
                 _loops.Exists(static loop => loop.IsCompleted)
                 || _sent.Concat(_received).All(kind => kind.Value >= goals[kind.Key]),
-            () => $"{this}\n{cluster.Tails()}"
+            () => $"{this}\n{logs()}"
         );
-        Task? ended = _loops.Find(static loop => loop.IsCompleted);
-        Assert.True(ended is null, $"at {_server}: {ended?.Exception?.InnerException?.Message}\n{cluster.Tails()}");
+        string?[] failures =
+        [
+            .. _loops
+                .Where(static loop => loop.IsCompleted)
+                .Select(static loop => loop.Exception?.InnerException?.Message),
+        ];
+        Assert.True(failures is [], $"at {_server}:\n{string.Join('\n', failures)}\n{logs()}");
     }
 
     /// <inheritdoc/>
@@ -174,7 +178,18 @@ internal sealed class PlainClients : IAsyncDisposable
 
     private static async Task StepAsync(ConcurrentDictionary<string, int> steps, string kind, Func<int, Task> step)
     {
-        await step(steps[kind] + 1).ConfigureAwait(false);
+        DateTimeOffset began = TimeProvider.System.GetUtcNow();
+        try
+        {
+            await step(steps[kind] + 1).ConfigureAwait(false);
+        }
+        catch (Exception failure)
+        {
+            // The test may look at its clients only minutes later. The times lead to the lines in the servers' logs.
+            DateTimeOffset ended = TimeProvider.System.GetUtcNow();
+            throw new InvalidOperationException($"{kind}, from {began:O} to {ended:O}: {failure.Message}", failure);
+        }
+
         steps[kind]++;
     }
 
