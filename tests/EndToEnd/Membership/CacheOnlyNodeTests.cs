@@ -36,7 +36,7 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         (ClusterView before, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={ports[1]}");
-        string Tails() => $"{gateway.Process.Output}\n{cluster.Tails()}";
+        string Logs() => $"{gateway.Process.Output}\n{cluster.Tails()}";
         await using PlainClients atNode = await PlainClients.StartAsync(new(third.Address, ports[0]));
         await using PlainClients atGateway = await PlainClients.StartAsync(new(IPAddress.Loopback, ports[1]));
         var load = new SteadyLoad(third.Http, gateway.Http);
@@ -63,10 +63,10 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
             await clients;
         }
 
-        await atNode.WaitForStepsAsync(Tails);
-        await atGateway.WaitForStepsAsync(Tails);
+        await atNode.WaitForStepsAsync(Logs);
+        await atGateway.WaitForStepsAsync(Logs);
         output.WriteLine($"{load.Answered} HTTP requests\n{atNode}\n{atGateway}\n{load}");
-        Assert.True(load.Failed == 0, $"{load.Failed} requests failed\n{Tails()}");
+        Assert.True(load.Failed == 0, $"{load.Failed} requests failed\n{Logs()}");
         Assert.Equal(before.Masters, (await third.Http.ClusterAsync()).Masters);
         Assert.DoesNotContain(visitors, static node => node.HasLogged("The registry runs on this node"));
 
