@@ -32,7 +32,6 @@ public sealed class ClientFailoverTests(ITestOutputHelper output)
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={ports[1]}");
-        string Tails() => $"{gateway.Process.Tail()}\n{cluster.Tails()}";
         await using PlainClients atGateway = await PlainClients.StartAsync(new(IPAddress.Loopback, ports[1]));
         foreach ((Fault fault, NodeRole role) in faults)
         {
@@ -41,7 +40,7 @@ public sealed class ClientFailoverTests(ITestOutputHelper output)
             await using PlainClients atOne = await PlainClients.StartAsync(new(survivors[0].Address, ports[0]));
             await using PlainClients atOther = await PlainClients.StartAsync(new(survivors[1].Address, ports[0]));
             Task WaitForStepsAsync() =>
-                Task.WhenAll(new[] { atGateway, atOne, atOther }.Select(each => each.WaitForStepsAsync(Tails)));
+                Task.WhenAll(new[] { atGateway, atOne, atOther }.Select(each => each.WaitForStepsAsync(cluster.Tails)));
 
             await WaitForStepsAsync();
             Task requeues = JobLoad.WaitForRequeuesAsync();

@@ -41,10 +41,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         await load.WaitForProgressAsync();
         await stop.CancelAsync();
         await clients;
-        Assert.True(
-            load.Failed == 0,
-            $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}"
-        );
+        Assert.True(load.Failed == 0, $"{load.Failed} of {load.Answered} requests failed\n{load}\n{cluster.Tails()}");
 
         // The gateway would also hide a failover.
         Assert.Contains(cluster.Nodes, static node =>
@@ -93,10 +90,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         output.WriteLine(
             $"{megabytes} MB; {load.Answered} requests answered, {load.Failed} failed; synced: {everything} entries fully, {changes} as changes"
         );
-        Assert.True(
-            load.Failed == 0,
-            $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}"
-        );
+        Assert.True(load.Failed == 0, $"{load.Failed} of {load.Answered} requests failed\n{load}\n{cluster.Tails()}");
         Assert.Equal(0, everything);
         Assert.Equal(
             masters.Order(StringComparer.Ordinal),

@@ -64,6 +64,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
     private readonly int _http;
     private readonly List<SiloProcess> _others = [];
     private readonly SiloProcess[] _nodes;
+    private ChildProcess? _lastGateway; // all gateways append to one log
 
     private ProcessCluster(ClusterShape shape, string id, SeparateVoter? voter)
     {
@@ -229,8 +230,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <summary>
     /// Starts a gateway on a machine of the <see cref="Lan"/>. It listens on the machine's loopback address.
     /// </summary>
-    public Task<GatewayProcess> StartGatewayAsync(NetworkNamespace? machine, params string[] settings) =>
-        GatewayProcess.StartAsync(
+    public async Task<GatewayProcess> StartGatewayAsync(NetworkNamespace? machine, params string[] settings)
+    {
+        GatewayProcess gateway = await GatewayProcess.StartAsync(
             IPAddress.Loopback,
             GatewayPort,
             _directory.Path,
@@ -238,6 +240,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
             machine,
             _gatewayPrefix
         );
+        _lastGateway = gateway.Process;
+        return gateway;
+    }
 
     /// <summary>Waits until every running node sees all running nodes and no others.</summary>
     public Task WaitUntilCompleteAsync() =>
@@ -385,8 +390,12 @@ internal sealed class ProcessCluster : IAsyncDisposable
         output.LastIndexOf("The registry runs on this node", StringComparison.Ordinal)
         > output.LastIndexOf("The registry leaves this node", StringComparison.Ordinal);
 
-    /// <summary>Returns the last lines of every node, for failure messages.</summary>
-    public string Tails() => string.Join('\n', _nodes.Select(static node => $"--- {node.Name}\n{node.Tail}"));
+    /// <summary>Returns the last lines of every node and of the gateway, for failure messages.</summary>
+    public string Tails()
+    {
+        string ofNodes = string.Join('\n', _nodes.Select(static node => $"--- {node.Name}\n{node.Tail}"));
+        return _lastGateway is null ? ofNodes : $"{ofNodes}\n--- gateway\n{_lastGateway.Tail()}";
+    }
 
     private static string[] KeySetting(string? key) => key is null ? [] : [$"Security:ClusterKey={key}"];
 

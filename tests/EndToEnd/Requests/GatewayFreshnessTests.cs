@@ -135,10 +135,7 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
                     + $"the oldest showed what had been superseded for {oldest.TotalMilliseconds:0} ms"
             )
         );
-        Assert.True(
-            oldest <= Bound,
-            $"{what}: a read was older than the bound: {oldest}\n{cluster.Tails()}\n{gateway.Process.Tail()}"
-        );
+        Assert.True(oldest <= Bound, $"{what}: a read was older than the bound: {oldest}\n{cluster.Tails()}");
         Assert.True(
             hits > _reads.Count / 2,
             $"{what}: only {hits} of {_reads.Count} reads were answered from the cache\n{gateway.Process.Tail()}"

@@ -70,8 +70,7 @@ public sealed class GatewayTests
         foreach ((string what, Answer answer, TimeSpan ended) in await Task.WhenAll(calls).WaitAsync(Deadline))
         {
             string details =
-                $"{what}: {answer} at {ended}; declared dead at {declared}, slow by {slowBy}\n"
-                + $"{gateway.Process.Tail()}\n{cluster.Tails()}";
+                $"{what}: {answer} at {ended}; declared dead at {declared}, slow by {slowBy}\n{cluster.Tails()}";
             Assert.True(answer.Status == 503 || what.StartsWith("PUT", StringComparison.Ordinal), details);
             Assert.True(answer.Status is 201 or 204 or 503, details);
             bool wrote = what.StartsWith("POST /local", StringComparison.Ordinal);

@@ -64,7 +64,7 @@ public sealed class KeyRotationTests : IDisposable
         await clients;
         Assert.True(
             load.Failed == 0,
-            $"{keys}: {load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}"
+            $"{keys}: {load.Failed} of {load.Answered} requests failed\n{load}\n{cluster.Tails()}"
         );
     }
 
