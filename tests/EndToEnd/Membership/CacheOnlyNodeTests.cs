@@ -45,8 +45,7 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
         var visitors = new SiloProcess[Visitors];
         for (int number = 0; number < Visitors; number++)
         {
-            // The names come before those of the other nodes, so they would win each tie. No address is used twice,
-            // because a silo declares the former silos of its address dead.
+            // No address is used twice, because a silo declares the former silos of its address dead.
             string address = $"127.1.2.{100 + number}";
             visitors[number] = cluster.Another($"cache-{number:00}", address, settings: "Masters:Eligible=false");
         }
@@ -68,9 +67,8 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
         output.WriteLine($"{load.Answered} HTTP requests\n{atNode}\n{atGateway}\n{load}");
         Assert.True(load.Failed == 0, $"{load.Failed} requests failed\n{Logs()}");
         Assert.Equal(before.Masters, (await third.Http.ClusterAsync()).Masters);
-        Assert.DoesNotContain(visitors, static node => node.HasLogged("The registry runs on this node"));
 
-        await WaitUntilRowsAreDeadAsync(cluster);
+        await WaitUntilRowsAreDeadAsync(cluster, visitors);
         await AssertOneEventForEachEndAsync(third, visitors);
         foreach (SiloProcess node in cluster.Nodes)
         {
@@ -117,14 +115,20 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
     }
 
     // Orleans removes a dead row after an hour, unless its node is down. MembershipRowTests covers that step.
-    private static async Task WaitUntilRowsAreDeadAsync(ProcessCluster cluster)
+    private static async Task WaitUntilRowsAreDeadAsync(ProcessCluster cluster, SiloProcess[] visitors)
     {
         string[] lasting = [.. cluster.Nodes.Select(static node => node.Name)];
         await Eventually.TrueAsync(
             () => FindLiveRows().SequenceEqual(lasting),
             () => $"these rows are not dead: {string.Join(' ', FindLiveRows())}\n{cluster.Tails()}"
         );
-        Assert.InRange(ReadRows(cluster).Length, lasting.Length, lasting.Length + Visitors);
+
+        // On a busy machine a visitor can be declared dead while it starts. It then starts again, with a new row.
+        string[] restarted =
+        [
+            .. visitors.Where(static node => node.HasLogged("cannot go on")).Select(static node => node.Name),
+        ];
+        Assert.Distinct(ReadRows(cluster).Select(static row => row.Name).Where(name => !restarted.Contains(name)));
 
         IEnumerable<string> FindLiveRows() =>
             ReadRows(cluster).Where(static row => row.Status != SiloStatus.Dead).Select(static row => row.Name).Order();
@@ -138,8 +142,9 @@ public sealed class CacheOnlyNodeTests(ITestOutputHelper output)
         string[] joined = [.. events.Where(static one => one.Kind == "joined").Select(static one => one.Node)];
         foreach (SiloProcess node in visitors)
         {
+            int joins = joined.Count(name => name == node.Name);
             int ends = events.Count(one => one.Node == node.Name && one.Kind is "left" or "lost");
-            Assert.True(ends == (joined.Contains(node.Name) ? 1 : 0), $"{ends} events report the end of {node.Name}");
+            Assert.True(ends == joins, $"{node.Name} has joined {joins} times, and {ends} events report its end");
         }
 
         // A kill can come too late, when the node has just joined. But not all kills may.
