@@ -22,7 +22,7 @@ Sidekiq.configure_server do |config|
       loop do
         sleep 0.05
         Stamp.perform_async
-      rescue Redis::BaseError => error
+      rescue Redis::BaseError, SystemCallError => error # redis-rb does not wrap a reset during connect
         puts "error: #{error.message}"
       end
     end

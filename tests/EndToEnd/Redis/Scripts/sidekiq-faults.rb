@@ -31,7 +31,7 @@ jobs.to_i.times do |number|
     id = "#{host}/#{Process.pid}/#{attempt += 1}"
     Record.perform_async(id)
     File.write("acknowledged", "#{id}\n", mode: "a")
-  rescue Redis::BaseError => error
+  rescue Redis::BaseError, SystemCallError => error # redis-rb does not wrap a reset during connect
     puts "error: #{error.message}"
     sleep 0.2
     retry
