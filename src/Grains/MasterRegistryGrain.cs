@@ -107,7 +107,11 @@ internal sealed partial class MasterRegistryGrain(
     private RegistrySettings ReadSettings()
     {
         IClusterSettings cluster = services.Configuration?.Settings ?? settings;
-        return new RegistrySettings(cluster.MinInSync, cluster.RestartGrace) { ReplyTimeout = settings.ReplyTimeout };
+        return new RegistrySettings(cluster.MinInSync, cluster.RestartGrace)
+        {
+            ReplyTimeout = settings.ReplyTimeout,
+            IsCacheOnly = services.IsCacheOnly,
+        };
     }
 
     // Moves the registry if it has chosen another node as its host. The grain must migrate. If it only deactivated, the

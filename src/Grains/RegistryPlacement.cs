@@ -1,4 +1,5 @@
 using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Views;
 using Orleans.Placement;
 using Orleans.Runtime.Placement;
@@ -15,10 +16,11 @@ internal sealed class RegistryPlacement : PlacementStrategy;
 /// <summary>
 /// Chooses the registry's silo. When the registry moves, <see cref="MasterRegistryGrain"/> passes the chosen silo as a
 /// placement hint. A new registry starts on the other master (the secondary or learner), because any other node may be
-/// cut off from the primary. If there is no other master, the registry starts on a random node, if possible not on the
-/// primary.
+/// cut off from the primary. If there is no other master, the registry starts on a random node, if possible neither on
+/// the primary nor on a cache-only node.
 /// </summary>
-internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members) : IPlacementDirector
+internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members, HostServices services)
+    : IPlacementDirector
 {
     public Task<SiloAddress> OnAddActivation(
         PlacementStrategy strategy,
@@ -40,8 +42,10 @@ internal sealed class RegistryPlacementDirector(Node node, ClusterMembers member
             return Task.FromResult(otherMaster);
         }
 
-        SiloAddress? primary = view is null ? null : current.FindSilo(view.Primary.Name);
-        SiloAddress[] others = [.. silos.Where(silo => !silo.Equals(primary))];
+        IEnumerable<string> names = current.Names.Where(name =>
+            name != view?.Primary.Name && !services.IsCacheOnly(name)
+        );
+        SiloAddress[] others = [.. silos.Intersect(names.Select(current.FindSilo).OfType<SiloAddress>())];
         SiloAddress[] candidates = others.Length > 0 ? others : silos;
         return Task.FromResult(candidates[Random.Shared.Next(candidates.Length)]);
     }

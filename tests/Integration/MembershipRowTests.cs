@@ -1,13 +1,15 @@
 using System.Net;
+using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.TestingHost;
 using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
 
-/// <summary>The membership table has a limited size, so Orleans must remove each row in the end.</summary>
+/// <summary>Orleans must declare a killed silo dead, and remove its row, because the table has a limited size.</summary>
 public sealed class MembershipRowTests(ITestOutputHelper output)
 {
     [Fact]
@@ -33,6 +35,25 @@ public sealed class MembershipRowTests(ITestOutputHelper output)
         await silo.SiloHost.Services.GetRequiredService<IClusterMembershipService>().Refresh();
 
         await Eventually.TrueAsync(async () => (await table.ReadAllAsync()).TryGet(row.SiloAddress) is null);
+    }
+
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_killed_master_is_declared_dead_although_only_nodes_of_a_lower_rank_monitor_it()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 4);
+        await TestNodes.PutAsync(nodes.Nodes[0], "key", "1");
+        MasterView view = await nodes.TwoMastersAsync();
+        IServiceProvider peer = nodes.Silos.Single(silo => silo.Name == view.Primary.Name).SiloHost.Services;
+        SiloAddress killed = nodes.Silos.Single(silo => silo.Name == view.Other!.Name).SiloAddress;
+
+        // As in a large cluster. Orleans chooses the silos to monitor again when the membership changes.
+        peer.GetRequiredService<IOptionsMonitor<ClusterMembershipOptions>>().CurrentValue.NumProbedSilos = 0;
+        await nodes.AddAsync();
+        await nodes.KillAsync(view.Other!.Name);
+
+        var membership = peer.GetRequiredService<IClusterMembershipService>();
+        await Eventually.TrueAsync(() => membership.CurrentSnapshot.GetSiloStatus(killed) == SiloStatus.Dead);
     }
 
     private static void KeepNoDeadRows(ISiloBuilder silo) =>

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Diststore.Cluster.Nodes;
+using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -61,6 +62,25 @@ public sealed class PlacementTests(ITestOutputHelper output)
         await Eventually.TrueAsync(() => nodes.Nodes[0].KnownView!.Epoch > view.Epoch);
 
         await WaitForRegistryApartAsync(nodes);
+    }
+
+    [Fact]
+    public async Task The_first_registry_is_not_placed_on_a_cache_only_node()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(output);
+        var director = ActivatorUtilities.CreateInstance<RegistryPlacementDirector>(
+            nodes.Silos[0].SiloHost.Services,
+            new HostServices { IsCacheOnly = static name => name != "node-1" }
+        );
+        var context = new AllSilos([.. nodes.Silos.Select(static silo => silo.SiloAddress)]);
+        var target = new PlacementTarget(MasterRegistryGrain.Id, [], default, 0);
+        await Eventually.TrueAsync(async () => (await nodes.Nodes[0].Admin.GetStatusAsync()).Nodes.Length == 3);
+
+        for (int attempt = 0; attempt < 30; attempt++) // the choice is random
+        {
+            SiloAddress chosen = await director.OnAddActivation(new RegistryPlacement(), target, context);
+            Assert.Equal("node-1", nodes.Silos.Single(silo => silo.SiloAddress.Equals(chosen)).Name);
+        }
     }
 
     [Fact]
@@ -185,6 +205,18 @@ public sealed class PlacementTests(ITestOutputHelper output)
         Assert.NotNull(activation);
         Assert.Equal(nodes.Silos.Single(silo => silo.Name == name).SiloAddress, activation.Address.SiloAddress);
         return activation;
+    }
+
+    private sealed class AllSilos(SiloAddress[] silos) : IPlacementContext
+    {
+        public SiloAddress LocalSilo => silos[0];
+
+        public SiloStatus LocalSiloStatus => SiloStatus.Active;
+
+        public SiloAddress[] GetCompatibleSilos(PlacementTarget target) => silos;
+
+        public IReadOnlyDictionary<ushort, SiloAddress[]> GetCompatibleSilosWithVersions(PlacementTarget target) =>
+            throw new NotSupportedException();
     }
 
     // Records the key of the grain at each attempt to place one.

@@ -59,6 +59,37 @@ public sealed class RosterTests
         Assert.Equal(isDown ? ["c"] : [], _roster.Down.Select(static node => node.Name));
     }
 
+    [Theory]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    public async Task The_roster_knows_a_cache_only_node_without_asking_it(bool isEligible, bool isCacheOnly)
+    {
+        await RunAsync("runs", ownTable: TableOf(new Roster(static () => "web:12111", isEligible)));
+        await _table.ReadAll();
+
+        Assert.Equal(isCacheOnly, _roster.IsCacheOnly("c"));
+    }
+
+    [Theory]
+    [InlineData(SiloStatus.Joining, 60, 1)]
+    [InlineData(SiloStatus.Joining, 0, 0)]
+    [InlineData(SiloStatus.Active, 60, 0)]
+    public async Task Only_a_long_join_causes_a_warning(SiloStatus status, int seconds, int warnings)
+    {
+        var entry = new MembershipEntry
+        {
+            SiloAddress = Other,
+            SiloName = "c",
+            HostName = "",
+            Status = status,
+            StartTime = DateTime.UtcNow.AddSeconds(-seconds),
+        };
+        Assert.True(await _table.InsertRow(entry, (await _table.ReadAll()).Version.Next()));
+        await _table.ReadAll();
+
+        Assert.Equal(warnings, _roster.Warnings.Count());
+    }
+
     [Fact]
     public async Task A_voter_has_the_name_of_its_node()
     {

@@ -7,6 +7,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
+using Diststore.Silo.Membership;
 using Diststore.Silo.Settings;
 using Diststore.Silo.Voters;
 using Diststore.Tests.Common;

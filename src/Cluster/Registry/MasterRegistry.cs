@@ -447,7 +447,8 @@ public sealed class MasterRegistry : IRegistry
         return _detector.WithReplies(replies, _detector.Members, Now);
     }
 
-    // Elects the first masters, if all live nodes reply and none has a view in its store.
+    // Elects the first masters, if no node has a view in its store. Only cache-only nodes may be silent, because any
+    // other node could have data.
     private async Task ElectFirstAsync(string? writer)
     {
         await Task.Yield(); // so that _firstElection is set before the election can cause further calls
@@ -460,7 +461,7 @@ public sealed class MasterRegistry : IRegistry
         string[] members = [.. _transport.Members];
         Dictionary<string, PingReply> replies = await PingAsync(members);
         Guid cluster = ClusterIdentity.Find(replies.Values, out string? identityConflict);
-        bool haveAllReplied = replies.Count == members.Length;
+        bool haveAllReplied = members.Except(replies.Keys).All(name => _settings().IsCacheOnly(name));
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
         if (!haveAllReplied || identityConflict is not null)
         {

@@ -39,4 +39,7 @@ public sealed record HostServices
 
     /// <summary>Returns the nodes that are down. Thread-safe.</summary>
     public Func<IReadOnlyList<DownNode>> Down { get; init; } = static () => [];
+
+    /// <summary>Returns whether the node of that name is a cache-only node. Thread-safe.</summary>
+    public Predicate<string> IsCacheOnly { get; init; } = static _ => false;
 }

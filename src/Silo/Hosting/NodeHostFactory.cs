@@ -144,6 +144,7 @@ internal sealed partial class NodeHostFactory(
             Voters = () => clustering.Voters,
             VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,
+            IsCacheOnly = clustering.Roster.IsCacheOnly,
         };
         silo.AddDiststoreGrains(settings.ToNodeSettings(), hostServices, (int)settings.Limits.MaxValueBytes.Bytes);
         if (Telemetry.IsExported)

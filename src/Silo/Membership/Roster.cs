@@ -4,12 +4,15 @@ using Diststore.Silo.Voters;
 namespace Diststore.Silo.Membership;
 
 /// <summary>
-/// The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.
+/// Facts about the nodes that Orleans does not keep, from the last read of the membership table. Thread-safe.
 /// </summary>
 /// <param name="voterAddress">Returns the address of the voter in this process, or null.</param>
 /// <param name="isEligible">The setting <c>Masters:Eligible</c> of this process.</param>
 public sealed class Roster(Func<string?>? voterAddress = null, bool isEligible = true)
 {
+    // A join takes a few seconds. After a restart of all nodes, it can also wait 15 s for the removal of former silos.
+    private static readonly TimeSpan LongJoin = TimeSpan.FromSeconds(20);
+
     private volatile MembershipDocument _table = MembershipDocument.Empty;
 
     /// <summary>
@@ -25,6 +28,21 @@ public sealed class Roster(Func<string?>? voterAddress = null, bool isEligible =
     /// <summary>The nodes that are down.</summary>
     public IReadOnlyList<DownNode> Down =>
         [.. _table.FindDown(DateTime.UtcNow).Select(static row => new DownNode(row.Name, row.DeadSince))];
+
+    /// <summary>A warning for each node that has been joining for too long.</summary>
+    public IEnumerable<string> Warnings =>
+        _table
+            .Rows.Where(static row => row.Status == SiloStatus.Joining && DateTime.UtcNow - row.Start > LongJoin)
+            .Select(static row =>
+                $"{row.Name}: this node cannot join, because it must first reach all other nodes; "
+                + "its log names the missing ones"
+            );
+
+    /// <summary>Returns whether the live node of that name is a cache-only node.</summary>
+    public bool IsCacheOnly(string node) =>
+        _table.Rows.Any(row =>
+            row.Name == node && row.Status == SiloStatus.Active && _table.RankOf(row) == NodeRank.CacheOnly
+        );
 
     /// <summary>
     /// Returns the report with the node name of each voter, as far as the membership table has the names.

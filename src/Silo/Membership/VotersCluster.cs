@@ -18,7 +18,7 @@ internal sealed class VotersCluster(
 {
     private readonly RestartPermitMonitor _permit = new(voter.Metadata, TimeProvider.System);
 
-    public override IReadOnlyList<string> Warnings => _permit.Warnings;
+    public override IReadOnlyList<string> Warnings => [.. _permit.Warnings, .. Roster.Warnings];
 
     public override VotersConfiguration Configuration { get; } =
         new(

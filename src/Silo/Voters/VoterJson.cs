@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Cluster.Paxos;
 using Diststore.Silo.Configuration;
+using Diststore.Silo.Membership;
 
 namespace Diststore.Silo.Voters;
 

@@ -147,6 +147,15 @@ internal sealed partial class NetworkNamespace : IDisposable
     /// <summary>Drops all packets from another machine.</summary>
     public void DropFrom(NetworkNamespace other) => Filter("-A", "INPUT", "-s", $"{other.Address}", "-j", "DROP");
 
+    /// <summary>Rejects the connections to and from another machine at some ports, also the open ones.</summary>
+    public void Reject(NetworkNamespace other, params int[] ports)
+    {
+        string match = $"-p tcp -m multiport --ports {string.Join(',', ports)} ! --tcp-flags RST RST";
+        const string Action = "-j REJECT --reject-with tcp-reset";
+        Filter($"-A INPUT -s {other.Address} {match} {Action}".Split(' '));
+        Filter($"-A OUTPUT -d {other.Address} {match} {Action}".Split(' '));
+    }
+
     /// <summary>Drops all packets of the open connections to some ports. New connections work.</summary>
     /// <param name="ports">The ports of the servers.</param>
     /// <param name="resets">True to answer each packet with a reset.</param>
@@ -220,7 +229,7 @@ internal sealed partial class NetworkNamespace : IDisposable
         );
 
     /// <summary>Stops dropping packets.</summary>
-    public void DropNothing() => Filter("-F", "INPUT");
+    public void DropNothing() => Filter("-F");
 
     /// <summary>Returns the number of dropped datagrams.</summary>
     public long DroppedDatagrams()

@@ -67,6 +67,24 @@ public sealed class RegistryHostTests
     }
 
     [Theory]
+    [InlineData(Primary)]
+    [InlineData(Third)]
+    public void A_bad_link_of_a_cache_only_node_replaces_no_master(int start)
+    {
+        SimCluster cluster = Start(nodes: 3, ineligible: "node-2");
+        string[] names = NamesByRole(cluster);
+        int views = cluster.Views;
+        cluster.Registries[0].MoveTo(names[start]);
+        cluster.RunFor(Settling);
+
+        cluster.Network.Separate(names[Third], [names[Primary]]);
+        cluster.RunFor(ChangesAllowed);
+
+        Assert.Equal(views, cluster.Views);
+        Assert.Equal(names[Secondary], PlaceOfRegistry(cluster));
+    }
+
+    [Theory]
     [Trait("Category", "long")]
     [InlineData(3)]
     [InlineData(4)]

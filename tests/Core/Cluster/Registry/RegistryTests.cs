@@ -85,6 +85,18 @@ public sealed partial class RegistryTests
         Assert.True(_nodes.View.Epoch > view.Epoch);
     }
 
+    [Theory]
+    [InlineData("web", true)]
+    [InlineData("c", false)]
+    public async Task The_first_election_waits_for_a_silent_node_unless_it_is_cache_only(string silent, bool isElected)
+    {
+        _nodes.Add("a");
+        _nodes.Add("b");
+        _nodes.Add(silent).IsSilent = true;
+
+        Assert.Equal(isElected, await ElectAsync(writer: "a") is not null);
+    }
+
     [Fact]
     public async Task A_node_that_cannot_write_gets_no_role()
     {
@@ -329,6 +341,6 @@ public sealed partial class RegistryTests
 
     private MasterRegistry Begin(TimeSpan grace = default, int minInSync = 1, ILogger<MasterRegistry>? log = null) =>
         new(_nodes, _nodes, _time, new Random(1), log ?? NullLogger<MasterRegistry>.Instance, () =>
-            new RegistrySettings(minInSync, grace)
+            new RegistrySettings(minInSync, grace) { IsCacheOnly = static name => name == "web" }
         );
 }
