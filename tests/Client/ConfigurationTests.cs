@@ -30,6 +30,54 @@ public sealed class ConfigurationTests : IDisposable
         Assert.Equal(AddressOrder.AsListed, order);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_addresses_can_come_from_a_stream(bool isManager)
+    {
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        using DiststoreClient client = node.CreateClient();
+        await client.PutAsync("c/a", "1");
+        byte[] json = Encoding.UTF8.GetBytes($$"""{"Diststore":{"Addresses":["{{node.Address}}"]},"empty":""}""");
+        IConfigurationBuilder builder = isManager ? new ConfigurationManager() : new ConfigurationBuilder();
+
+        IConfigurationRoot configuration = builder.AddJsonStream(new MemoryStream(json)).AddDiststore("c/").Build();
+
+        using var _ = (IDisposable)configuration;
+        Assert.Equal("1", configuration["a"]);
+        Assert.Equal("", configuration["empty"]);
+    }
+
+    [Fact]
+    public async Task An_earlier_source_loads_once_and_still_follows_its_configuration()
+    {
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        var source = new CountingSource(node.Address);
+
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder().Add(source).AddDiststore("c/").AddDiststore("d/").Build();
+
+        CountingProvider provider = Assert.Single(source.Providers);
+        Assert.Equal(1, provider.Loads);
+        configuration.Reload();
+        Assert.Equal(2, provider.Loads);
+        configuration.Dispose();
+        Assert.True(provider.IsDisposed);
+    }
+
+    [Fact]
+    public async Task A_second_configuration_of_a_builder_has_its_own_providers()
+    {
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        var source = new CountingSource(node.Address);
+        IConfigurationBuilder builder = new ConfigurationBuilder().Add(source).AddDiststore("c/");
+
+        ((IDisposable)builder.Build()).Dispose();
+        using var second = (IDisposable)builder.Build();
+
+        Assert.Equal([true, false], source.Providers.Select(static provider => provider.IsDisposed));
+    }
+
     [Fact]
     public async Task Options_follow_the_keys_with_the_prefix()
     {
@@ -312,6 +360,30 @@ public sealed class ConfigurationTests : IDisposable
     [Fact]
     public void A_prefix_must_end_with_a_slash() =>
         Assert.Throws<ArgumentException>(() => new ConfigurationBuilder().AddDiststore("config/app"));
+
+    private sealed class CountingSource(Uri address) : IConfigurationSource
+    {
+        public List<CountingProvider> Providers { get; } = [];
+
+        public IConfigurationProvider Build(IConfigurationBuilder builder)
+        {
+            var provider = new CountingProvider();
+            provider.Set("Diststore:Addresses:0", address.ToString());
+            Providers.Add(provider);
+            return provider;
+        }
+    }
+
+    private sealed class CountingProvider : ConfigurationProvider, IDisposable
+    {
+        public int Loads { get; private set; }
+
+        public bool IsDisposed { get; private set; }
+
+        public override void Load() => Loads++;
+
+        public void Dispose() => IsDisposed = true;
+    }
 
     private sealed class MailOptions
     {

@@ -1,4 +1,5 @@
 using Diststore.Client;
+using Microsoft.Extensions.Primitives;
 
 namespace Microsoft.Extensions.Configuration;
 
@@ -13,7 +14,10 @@ public static class DiststoreConfigurationExtensions
     /// members of a value with the media type <c>application/json</c> become child keys of the value's configuration
     /// key, as in <c>appsettings.json</c>.
     /// </remarks>
-    /// <param name="builder">The configuration. Sources that are added later override the cluster's values.</param>
+    /// <param name="builder">
+    /// The configuration. Its present sources load during this call, unless they have loaded already. Sources that are
+    /// added later override the cluster's values.
+    /// </param>
     /// <param name="prefix">The key prefix. It must end with a slash.</param>
     /// <param name="configure">
     /// Changes the options. By default the addresses, their order, the bearer token and the certificate files come from
@@ -39,18 +43,9 @@ public static class DiststoreConfigurationExtensions
         }
 
         var options = new DiststoreConfigurationOptions();
-        // Reads the client's options from the sources that were added before. A ConfigurationManager can be read
-        // directly. Any other builder must first be built into a temporary configuration.
-        if (builder is IConfiguration existing)
-        {
-            Read(existing.GetSection(Section), options.Client);
-        }
-        else if (builder.Sources.Count > 0)
-        {
-            IConfigurationRoot root = builder.Build();
-            Read(root.GetSection(Section), options.Client);
-            (root as IDisposable)?.Dispose();
-        }
+        // A ConfigurationManager has loaded its sources already.
+        IConfigurationRoot root = builder as IConfigurationRoot ?? LoadedSource.LoadAll(builder);
+        Read(root.GetSection(Section), options.Client);
 
         var fromSection = new DiststoreClientOptions { Addresses = [.. options.Client.Addresses] };
         fromSection.CopyCredentialsFrom(options.Client);
@@ -60,7 +55,7 @@ public static class DiststoreConfigurationExtensions
             ArgumentException.ThrowIfNullOrWhiteSpace(options.LastKnownFile);
         }
 
-        return builder.Add(new DiststoreConfigurationSource(prefix, options, fromSection));
+        return builder.Add(new DiststoreConfigurationSource(prefix, options, fromSection, root));
     }
 
     // Does not use the configuration binder, because the binder needs reflection.
@@ -85,31 +80,50 @@ public static class DiststoreConfigurationExtensions
     private sealed class DiststoreConfigurationSource(
         string prefix,
         DiststoreConfigurationOptions options,
-        DiststoreClientOptions fromSection
+        DiststoreClientOptions fromSection,
+        IConfigurationRoot root
     ) : IConfigurationSource
     {
         public IConfigurationProvider Build(IConfigurationBuilder builder)
         {
+            // The client follows only the earlier sources, but a ConfigurationManager also has the later ones.
+            // Otherwise a token that the cluster stores for the application would replace the token that reads it.
+            int earlierSources = builder == root ? builder.Sources.IndexOf(this) : int.MaxValue;
             var provider = new DiststoreConfigurationProvider(prefix, options);
-            provider.Sources = new EarlierSources(builder, this, sources => provider.UseCredentialsOf(Read(sources)));
+            provider.Subscription = ChangeToken.OnChange(root.GetReloadToken, () =>
+                provider.UseCredentialsOf(Read(root.Providers.Take(earlierSources)))
+            );
             return provider;
         }
 
-        private static IEnumerable<Uri> FindAddresses(EarlierSources sources)
+        private static string? Find(IEnumerable<IConfigurationProvider> providers, string name)
+        {
+            foreach (IConfigurationProvider provider in providers.Reverse())
+            {
+                if (provider.TryGet($"{Section}:{name}", out string? value))
+                {
+                    return value;
+                }
+            }
+
+            return null;
+        }
+
+        private static IEnumerable<Uri> FindAddresses(IEnumerable<IConfigurationProvider> providers)
         {
             for (int i = 0; i < DiststoreClientOptions.MaxAddresses; i++)
             {
-                if (Uri.TryCreate(sources.Find($"{Section}:Addresses:{i}"), UriKind.Absolute, out Uri? address))
+                if (Uri.TryCreate(Find(providers, $"Addresses:{i}"), UriKind.Absolute, out Uri? address))
                 {
                     yield return address;
                 }
             }
         }
 
-        private DiststoreClientOptions Read(EarlierSources sources)
+        private DiststoreClientOptions Read(IEnumerable<IConfigurationProvider> providers)
         {
             DiststoreClientOptions client = options.Client.CreateValidatedCopy();
-            Uri[] addresses = [.. FindAddresses(sources)];
+            Uri[] addresses = [.. FindAddresses(providers)];
             if (fromSection.IsOtherCluster(addresses))
             {
                 client.Addresses = addresses;
@@ -127,7 +141,7 @@ public static class DiststoreConfigurationExtensions
 
             // A value that the application has set in its code stays.
             string? Current(string name, string? configured, string? firstInSection) =>
-                configured == firstInSection ? sources.Find($"{Section}:{name}") : configured;
+                configured == firstInSection ? Find(providers, name) : configured;
         }
     }
 }

@@ -38,8 +38,8 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         _client = new DiststoreClient(client);
     }
 
-    /// <summary>The sources of the client's settings. The provider disposes of them.</summary>
-    public EarlierSources? Sources { get; set; }
+    /// <summary>The subscription to changes of the client's settings. The provider disposes of it.</summary>
+    public IDisposable? Subscription { get; set; }
 
     /// <summary>Uses the bearer token and the certificate files of these options, if they are valid.</summary>
     public void UseCredentialsOf(DiststoreClientOptions changed)
@@ -94,7 +94,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
 
     public void Dispose()
     {
-        Sources?.Dispose();
+        Subscription?.Dispose();
         _stop.Cancel();
         _client.Dispose();
     }
