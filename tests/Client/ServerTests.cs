@@ -375,6 +375,54 @@ public sealed partial class ServerTests : IAsyncLifetime
         Assert.Equal(DiststoreProblem.NotCached, nothing.Problem);
     }
 
+    [Theory]
+    [InlineData(Consistency.Strong)]
+    [InlineData(Consistency.Bounded)]
+    public async Task A_read_keeps_its_consistency_through_a_proxy_that_removes_cache_control(Consistency consistency)
+    {
+        var proxy = new Network
+        {
+            BeforeSending = static request =>
+            {
+                request.Headers.Remove("Cache-Control");
+                return null;
+            },
+        };
+        using DiststoreClient client = Client(options => options.CreateHandler = proxy.Connect);
+        EntryVersion version = (await client.PutAsync("k?", "v")).Version!.Value;
+        var read = new ReadOptions { Consistency = consistency };
+        var list = new ListOptions { Consistency = consistency };
+        Func<Task>[] reads =
+        [
+            () => client.GetAsync("k?", read),
+            () => client.GetAnywhereAsync("k?", read),
+            () => client.GetInfoAsync("k?", read),
+            () => client.GetIfChangedAsync("k?", version, read),
+            () => client.OpenReadAsync("missing", options: read),
+        ];
+        Func<Task>[] listings =
+        [
+            () => client.CountAsync("k", read),
+            async () => await client.ListAsync("k", list).ToListAsync(),
+            async () => await client.ListEntriesAsync("k", list).ToListAsync(),
+        ];
+
+        foreach (Func<Task> call in reads)
+        {
+            await call();
+            Assert.Equal(consistency == Consistency.Strong, _server.Store.AskedRead!.Value.IsStrong);
+        }
+
+        foreach (Func<Task> call in listings)
+        {
+            await call();
+            Assert.Equal(consistency == Consistency.Strong, _server.Store.AskedList!.IsStrong);
+        }
+
+        await client.GetManyAsync(["k?"], read).ToListAsync();
+        Assert.Equal(consistency == Consistency.Strong, _server.Store.AskedMany!.Options.IsStrong);
+    }
+
     [Fact]
     public async Task A_session_shows_its_own_writes_to_its_own_reads()
     {

@@ -32,7 +32,9 @@ public sealed class VerbTests
         Assert.Equal("a", read[1_001].Value!.GetText());
         Assert.Equal(new DateTimeOffset(2030, 1, 2, 3, 4, 5, 678, TimeSpan.Zero), read[1_001].Value!.Info.ExpiresAt);
         Sent[] sent = [.. script.Sent];
-        Assert.All(sent, static request => Assert.Equal(("POST", "/v1/read"), (request.Method, request.Target)));
+        Assert.All(sent, static request =>
+            Assert.Equal(("POST", "/v1/read?consistency=strong"), (request.Method, request.Target))
+        );
         Assert.All(sent, static request =>
             Assert.Equal(
                 ("application/json", "no-cache"),

@@ -26,7 +26,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
         string query = ""
     )
     {
-        Call call = CreateCall(operation, HttpMethod.Get, path + Keys.ToSegment(key) + query, options);
+        Call call = ReadCall.Create(operation, HttpMethod.Get, path + Keys.ToSegment(key) + query, options, session);
         return runner.RunAsync(call, ParseAsync, cancellationToken);
 
         async ValueTask<ParsedResponse<DiststoreEntry?>?> ParseAsync(
@@ -49,7 +49,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        Call call = CreateCall("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), options)
+        Call call = ReadCall
+            .Create("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), options, session)
             .WithHeader("If-None-Match", knownVersion.ToEntityTag());
         return runner.RunAsync(call, ParseAsync, cancellationToken);
 
@@ -77,7 +78,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
 
     public Task<EntryInfo?> GetInfoAsync(string key, ReadOptions? options, CancellationToken cancellationToken)
     {
-        Call call = CreateCall("head", HttpMethod.Head, KeyPath + Keys.ToSegment(key), options);
+        Call call = ReadCall.Create("head", HttpMethod.Head, KeyPath + Keys.ToSegment(key), options, session);
         return runner.RunAsync(call, Parse, cancellationToken);
 
         // A response to HEAD has no body that could name the problem. But on this route a node sends 404 only for a
@@ -98,7 +99,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        Call call = CreateCall("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), options)
+        Call call = ReadCall
+            .Create("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), options, session)
             .WithHeader("Range", range?.ToHeader())
             .WithHeader("If-Range", range?.IfVersion?.ToEntityTag());
         return runner.RunAsync(call, ParseAsync, cancellationToken);
@@ -198,12 +200,6 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
         return keys[..count];
     }
 
-    private Call CreateCall(string operation, HttpMethod method, string target, ReadOptions? options)
-    {
-        var call = new Call(operation, method, target, RetryCondition.Always) { Timeout = options?.Timeout };
-        return call.WithConsistency(options, session);
-    }
-
     private Task<DiststoreEntry?[]> ReadManyAsync(
         string[] keys,
         ReadOptions? options,
@@ -212,7 +208,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session)
     {
         Array.ForEach(keys, Keys.Check);
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new ReadRequest(keys), ApiJson.Default.ReadRequest);
-        Call call = CreateCall("get_many", HttpMethod.Post, "/v1/read", options) with
+        Call call = ReadCall.Create("get_many", HttpMethod.Post, "/v1/read", options, session) with
         {
             Content = () => ApiJson.Content(body),
         };

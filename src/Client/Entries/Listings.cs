@@ -112,13 +112,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
     )
     {
         string target = $"/v1/kv?count=true{RangeQuery(prefix, after)}";
-        var call = new Call("count", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
-        return runner.RunJsonAsync(
-            call.WithConsistency(options, session),
-            ApiJson.Default.CountResponse,
-            Parse,
-            cancellationToken
-        );
+        Call call = ReadCall.Create("count", HttpMethod.Get, target, options, session);
+        return runner.RunJsonAsync(call, ApiJson.Default.CountResponse, Parse, cancellationToken);
 
         CountResponse Parse(CountResponse body, ServerResponse response)
         {
@@ -192,17 +187,12 @@ internal sealed class Listings(CallRunner runner, Session? session)
             );
         }
 
-        ReadOptions? consistency = options?.Consistency == Consistency.Strong ? ReadOptions.Strong : null;
+        var read = new ReadOptions { Consistency = options?.Consistency ?? default, Timeout = options?.Timeout };
         string valuesQuery = includeValues ? "&values=true" : "";
         string matchQuery = options?.Match is { } match ? $"&match={Keys.Escape(match)}" : "";
         string target = $"/v1/kv?limit={limit}{valuesQuery}{matchQuery}{RangeQuery(prefix, after)}";
-        var call = new Call("list", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
-        return runner.RunJsonAsync(
-            call.WithConsistency(consistency, session),
-            ApiJson.Default.ListResponse,
-            Parse,
-            cancellationToken
-        );
+        Call call = ReadCall.Create("list", HttpMethod.Get, target, read, session);
+        return runner.RunJsonAsync(call, ApiJson.Default.ListResponse, Parse, cancellationToken);
 
         ListPage<T> Parse(ListResponse body, ServerResponse response)
         {

@@ -2,20 +2,32 @@ using System.Globalization;
 
 namespace Diststore.Client;
 
-/// <summary>Request headers for the consistency of a read.</summary>
-internal static class ReadHeaders
+/// <summary>Creates the call of a read, with the headers and the query parameter for its consistency.</summary>
+internal static class ReadCall
 {
-    public static Call WithConsistency(this Call call, ReadOptions? options, Session? session)
+    public static Call Create(
+        string operation,
+        HttpMethod method,
+        string target,
+        ReadOptions? options,
+        Session? session
+    )
     {
         // The read must show both the write with the sequence ReadOptions.MinSequence and the last write of the
         // session.
         long? minSequence = options?.MinSequence;
-        long sessionSequence = session?.Sequence ?? 0;
-        if (sessionSequence > 0)
+        if (session?.Sequence is long sessionSequence and > 0)
         {
             minSequence = Math.Max(sessionSequence, minSequence ?? 0);
         }
 
+        // Some proxies, such as Varnish, remove Cache-Control from a request.
+        if (options?.Consistency == Consistency.Strong)
+        {
+            target += target.Contains('?') ? "&consistency=strong" : "?consistency=strong";
+        }
+
+        var call = new Call(operation, method, target, RetryCondition.Always) { Timeout = options?.Timeout };
         return call.WithHeader("Cache-Control", options is null ? null : CacheControlValue(options))
             .WithHeader("Diststore-Min-Sequence", minSequence?.ToString(CultureInfo.InvariantCulture));
     }
@@ -51,7 +63,7 @@ internal static class ReadHeaders
         return directives.Count == 0 ? null : string.Join(", ", directives);
     }
 
-    private static string Seconds(TimeSpan time)
+    private static long Seconds(TimeSpan time)
     {
         if (time < TimeSpan.Zero)
         {
@@ -60,6 +72,6 @@ internal static class ReadHeaders
             );
         }
 
-        return ((long)time.TotalSeconds).ToString(CultureInfo.InvariantCulture);
+        return (long)time.TotalSeconds;
     }
 }
