@@ -100,6 +100,20 @@ public sealed class VerbTests
         Assert.Equal(4, script.Sent.Count);
     }
 
+    [Theory]
+    [InlineData("\"3-14\"", "3-14")]
+    [InlineData("W/\"3-14\"", "3-14")] // from a proxy that compresses
+    [InlineData("W/\"\"", null)]
+    [InlineData("W/3-14", null)]
+    public async Task The_version_comes_from_a_strong_or_a_weak_entity_tag(string tag, string? version)
+    {
+        using DiststoreClient client = new Script().Answers(200, "v", ("ETag", tag)).Client();
+
+        DiststoreEntry? entry = await client.GetAsync("k");
+
+        Assert.Equal(version, entry!.Version?.ToString());
+    }
+
     [Fact]
     public async Task A_snapshot_is_complete_or_fails()
     {

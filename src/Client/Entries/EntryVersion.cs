@@ -33,15 +33,8 @@ public readonly record struct EntryVersion
 
     /// <summary>Parses the result of <see cref="ToString"/>.</summary>
     /// <exception cref="FormatException">The text is not a version.</exception>
-    public static EntryVersion Parse(string text)
-    {
-        if (!TryParse(text, out EntryVersion version))
-        {
-            throw new FormatException($"'{text}' is not a valid version.");
-        }
-
-        return version;
-    }
+    public static EntryVersion Parse(string text) =>
+        ParseOrNull(text) ?? throw new FormatException($"'{text}' is not a valid version.");
 
     /// <summary>Tries to parse the result of <see cref="ToString"/>.</summary>
     public static bool TryParse(string? text, out EntryVersion version)
@@ -74,6 +67,7 @@ public readonly record struct EntryVersion
     internal static EntryVersion? ParseOrNull(string? text) =>
         TryParse(text, out EntryVersion version) ? version : null;
 
+    // A proxy that compresses makes the tag weak: W/"3-14". The tag still names the version.
     internal static EntryVersion? FromEntityTag(string? tag) =>
-        tag is { Length: > 2 } && tag[0] == '"' && tag[^1] == '"' ? ParseOrNull(tag[1..^1]) : null;
+        tag?.Split('"') is ["" or "W/", string text, ""] ? ParseOrNull(text) : null;
 }

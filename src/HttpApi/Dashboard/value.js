@@ -47,7 +47,7 @@ async function read(key) {
     isStale,
     size,
     text,
-    etag: response.headers.get('ETag'),
+    etag: response.headers.get('ETag')?.replace('W/', '') ?? null, // a proxy that compresses makes it weak
     expiresIn: expiresIn === null ? null : Math.ceil(Number(expiresIn)),
   };
 }

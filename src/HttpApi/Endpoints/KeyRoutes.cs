@@ -59,7 +59,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
         }
         else if (condition.IfMatch is { } ifMatch && !ifMatch.Matches(version))
         {
-            await Problems.WriteAsync(context, ApiProblem.ConditionFailed with { Read = result });
+            await Problems.WriteAsync(context, ApiProblem.ConditionFailed(context) with { Read = result });
         }
         else
         {

@@ -71,7 +71,7 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
     {
         if (result.Outcome == WriteOutcome.ConditionFailed)
         {
-            ApiProblem problem = ApiProblem.ConditionFailed with
+            ApiProblem problem = ApiProblem.ConditionFailed(context) with
             {
                 Detail = "a condition of the transaction is not met; nothing was done",
                 Node = result.Node,

@@ -97,12 +97,14 @@ internal sealed record ApiProblem(
             ClosesConnection: true
         );
 
-    /// <summary>The error for a request on one key whose conditional header is not met.</summary>
-    public static ApiProblem ConditionFailed { get; } =
+    /// <summary>Returns the error for a request on one key whose conditional header is not met.</summary>
+    public static ApiProblem ConditionFailed(HttpContext context) =>
         new(
             StatusCodes.Status412PreconditionFailed,
             ProblemType.ConditionFailed,
-            "the version of the key does not satisfy If-Match or If-None-Match"
+            context.Request.Headers.IfMatch.ToString().Contains("W/")
+                ? "a weak tag never satisfies If-Match; a proxy that compresses makes ETags weak, so send it without W/"
+                : "the version of the key does not satisfy If-Match or If-None-Match"
         );
 
     /// <summary>

@@ -55,7 +55,7 @@ internal static class ResponseWriter
             return Problems.WriteAsync(context, ApiProblem.UnknownNode(requestedNode));
         }
 
-        return Problems.WriteAsync(context, ToProblem(result) with { Node = result.Node });
+        return Problems.WriteAsync(context, ToProblem(context, result) with { Node = result.Node });
     }
 
     /// <summary>Writes an error with status 503.</summary>
@@ -110,7 +110,7 @@ internal static class ResponseWriter
     public static ClientAccount GetAccount(this HttpContext context) =>
         context.Features.GetRequiredFeature<TrackedConnection>().Account;
 
-    private static ApiProblem ToProblem(in WriteResult result) =>
+    private static ApiProblem ToProblem(HttpContext context, in WriteResult result) =>
         result.Outcome switch
         {
             WriteOutcome.NotFound => new ApiProblem(
@@ -118,7 +118,7 @@ internal static class ResponseWriter
                 ProblemType.NoSuchKey,
                 result.Detail ?? "there is no such key"
             ),
-            WriteOutcome.ConditionFailed => ApiProblem.ConditionFailed,
+            WriteOutcome.ConditionFailed => ApiProblem.ConditionFailed(context),
             WriteOutcome.OverQuota => new ApiProblem(
                 StatusCodes.Status507InsufficientStorage,
                 ProblemType.OverQuota,

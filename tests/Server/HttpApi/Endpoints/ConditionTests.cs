@@ -105,6 +105,20 @@ public sealed class ConditionTests : IAsyncLifetime
         }
     }
 
+    [Theory]
+    [InlineData("GET", "If-Match: W/\"1-1\"", true)]
+    [InlineData("PUT", "If-Match: W/\"1-1\"", true)]
+    [InlineData("DELETE", "If-Match: W/\"1-1\"", true)]
+    [InlineData("PUT", "If-Match: \"1-2\"", false)]
+    [InlineData("PUT", "If-None-Match: W/\"1-1\"", false)]
+    public async Task A_refusal_explains_a_weak_tag_only_in_if_match(string method, string header, bool isExplained)
+    {
+        Answer answer = await _server.SendAsync(method, "/v1/kv/k", header + "\r\n");
+
+        Assert.Equal(412, answer.Status);
+        Assert.Equal(isExplained, answer.Body.Contains("without W/", StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task The_maximum_number_of_entity_tags_is_accepted()
     {
