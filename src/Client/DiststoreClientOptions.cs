@@ -109,8 +109,10 @@ public sealed class DiststoreClientOptions
     /// <summary>Called before the client retries a call. The callback must not block or throw.</summary>
     public Action<RetryInfo>? OnRetry { get; set; }
 
+#pragma warning disable CA1051 // With native AOT, the configuration binder would warn about a property of this type.
     /// <summary>The clock.</summary>
-    public TimeProvider TimeProvider { get; set; } = TimeProvider.System;
+    public TimeProvider TimeProvider = TimeProvider.System;
+#pragma warning restore CA1051
 
     /// <summary>Returns a random number from 0.0 up to, but not including, 1.0.</summary>
     internal Func<double> RandomSource { get; set; } = Random.Shared.NextDouble;
