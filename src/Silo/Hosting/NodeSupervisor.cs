@@ -28,7 +28,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     // If the wait for the voters takes longer, the outage server starts.
     private static readonly TimeSpan OutageServerDelay = TimeSpan.FromMilliseconds(500);
 
-    // If a start takes longer, the supervisor logs that the node has not joined yet.
+    // If a start takes longer without a reason for waiting, the supervisor logs that the node has not joined yet.
     private static readonly TimeSpan SlowStartThreshold = TimeSpan.FromSeconds(10);
 
     // The time limit for aborting a host, and also for disposing a host.
@@ -209,7 +209,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     // The store must be open. Each start reads the configuration, because this node may have been cut off.
-    private async Task JoinAsync(CancellationToken stop)
+    private async Task JoinAsync(ITimer slowStartWarning, CancellationToken stop)
     {
         if (!_hasReachedVoters)
         {
@@ -219,15 +219,18 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
         await _clustering.Configuration.LoadAsync(reason => OnWaiting("the cluster's configuration", reason), stop);
 
-        void OnWaiting(string awaited, string reason) =>
+        void OnWaiting(string awaited, string reason)
+        {
             _notRunningReason = $"{_settings.Node.Name} is waiting for {awaited}: {reason}";
+            slowStartWarning.Change(SlowStartThreshold, Timeout.InfiniteTimeSpan); // the wait has a known reason
+        }
     }
 
     // If the wait takes longer than OutageServerDelay, the outage server answers health checks meanwhile.
-    private async Task WaitForVotersAsync(CancellationToken stop)
+    private async Task WaitForVotersAsync(ITimer slowStartWarning, CancellationToken stop)
     {
         string reasonBefore = _notRunningReason;
-        Task joining = JoinAsync(stop);
+        Task joining = JoinAsync(slowStartWarning, stop);
         Task firstCompleted = await Task.WhenAny(joining, Task.Delay(OutageServerDelay, _time, stop));
         if (firstCompleted != joining)
         {
@@ -240,7 +243,15 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     private async Task StartHostAsync(CancellationToken stop)
     {
-        await WaitForVotersAsync(stop);
+        // Orleans tries to join for minutes, and logs nothing until it gives up. On a starved machine, building a host
+        // takes long too. That blocks this thread, so the warning needs a timer.
+        using ITimer slowStartWarning = _time.CreateTimer(
+            _ => LogStillStarting(_settings.Node.Name),
+            state: null,
+            SlowStartThreshold,
+            Timeout.InfiniteTimeSpan
+        );
+        await WaitForVotersAsync(slowStartWarning, stop);
         _host = await _hosts.BuildAsync(_store.Current!, _events, _clustering, _fault, _outageServer);
 
         // A host also stops by itself if one of its services fails. The callback captures the present value of _fault,
@@ -249,11 +260,13 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         _host.Lifetime.ApplicationStopping.Register(() => faultOfThisHost.Report("its host has stopped"));
         try
         {
-            await AwaitStartAndLogIfSlowAsync(_host.StartAsync(stop).WaitAsync(stop));
+            await _host.StartAsync(stop).WaitAsync(stop);
             _node = _host.Services.GetRequiredService<Node>();
         }
         catch (Exception exception) when (exception is JoinRefusedException || IsStopRequestedAfterJoin(_host, stop))
         {
+            await slowStartWarning.DisposeAsync();
+
             // The silo has joined the membership already. An orderly stop makes the silo leave; otherwise the node
             // would count as down.
             await StopAndDisposeHostAsync(orderly: true);
@@ -264,18 +277,6 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private static bool IsStopRequestedAfterJoin(WebApplication host, CancellationToken stop) =>
         stop.IsCancellationRequested
         && host.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active;
-
-    // Orleans tries to join for minutes, and logs nothing until it gives up.
-    private async Task AwaitStartAndLogIfSlowAsync(Task starting)
-    {
-        Task firstCompleted = await Task.WhenAny(starting, Task.Delay(SlowStartThreshold, _time));
-        if (firstCompleted != starting)
-        {
-            LogStillStarting(_settings.Node.Name);
-        }
-
-        await starting;
-    }
 
     // Stops and disposes the current host, if there is one. Logs errors and does not throw them.
     private async Task StopAndDisposeHostAsync(bool orderly)
