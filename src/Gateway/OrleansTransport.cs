@@ -20,6 +20,8 @@ internal sealed class OrleansTransport(
 
     public string JoinDescription => _join.Description;
 
+    public int JoinCount => settings.Gateways.Count;
+
     public Task<string[]> ResolveJoinAsync() => _join.ResolveAsync();
 
     public async Task<INodeConnection<NodeGrains>> ConnectAsync(

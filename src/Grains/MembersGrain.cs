@@ -58,7 +58,8 @@ internal sealed partial class MembersGrain(
 
         ClusterConfiguration? own = services.Configuration?.Current;
         ClusterConfiguration? newer = own?.Version.IsNewerThan(configuration) == true ? own : null;
-        return new MemberList(snapshot.Version.Value, _members, state, newer).WithoutKnownMembers(knownVersion);
+        var list = new MemberList(snapshot.Version.Value, _members, state, newer, services.IsStandalone);
+        return list.WithoutKnownMembers(knownVersion);
     }
 
     // Chooses one of two silos that have the same name: an active one if possible.

@@ -58,6 +58,8 @@ internal sealed class FakeNodes : IGatewayTransport<NodeGrains>
 
     public string JoinDescription => "";
 
+    public int JoinCount => _names.Length;
+
     public FakeNode this[string name] => _nodes.GetOrAdd(name, static name => new FakeNode(name));
 
     /// <summary>All calls so far, as <c>node.Method</c>.</summary>

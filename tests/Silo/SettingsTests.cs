@@ -6,6 +6,7 @@ using Diststore.Server.Settings.Cluster;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Silo.Tests;
 
@@ -412,6 +413,16 @@ public sealed class SettingsTests
     [InlineData("--nodes=2", "--diststore:http:port", "9000")]
     public void Valid_arguments_are_accepted(params string[] arguments) =>
         Assert.Equal([9000, 9001], Startup.Read(arguments).Nodes.Select(node => node.Http.Port));
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false, "--nodes=3")]
+    [InlineData(false, "--Diststore:Cluster:Join=127.0.0.1")]
+    public void Only_a_single_node_without_a_cluster_is_standalone(bool expected, params string[] arguments)
+    {
+        SiloSettings node = Startup.Read(arguments).Nodes[0];
+        Assert.Equal(expected, node.ToHostServices(NullLoggerFactory.Instance).IsStandalone);
+    }
 
     private static IReadOnlyList<SiloSettings> Read(params (string Name, string Value)[] given) =>
         SiloSettings.Read(Configuration(given), null);

@@ -9,6 +9,9 @@ internal interface IGatewayTransport<TNode>
     /// <summary>The names in <c>Cluster:Join</c> with their addresses or errors, for log messages.</summary>
     string JoinDescription { get; }
 
+    /// <summary>The number of entries in <c>Cluster:Join</c>. A name counts once, whatever it resolves to.</summary>
+    int JoinCount { get; }
+
     /// <summary>Returns the current endpoints of <c>Cluster:Join</c>. Does not throw.</summary>
     Task<string[]> ResolveJoinAsync();
 

@@ -108,6 +108,9 @@ internal sealed partial class NodePool<TNode>(
     /// <summary>True if no node answers.</summary>
     public bool IsIsolated => FindBestResponder() is null;
 
+    // If true, a node that takes itself for the whole cluster may be a machine that was set up anew.
+    private bool ExpectsSeveralNodes => transport.JoinCount > 1 || _members.Count > 1;
+
     private string NotConnectedReason =>
         _hasFoundCluster ? "no node of the cluster answers" : "the gateway has not yet found the cluster";
 
@@ -225,13 +228,12 @@ internal sealed partial class NodePool<TNode>(
     private string[] FindWantedEndpoints()
     {
         string[] chosen;
-        int needed;
         lock (_lock)
         {
             chosen = _members.ChosenEndpoints;
-            needed = Math.Clamp(_members.Count, 1, MinDirectLinks);
         }
 
+        int needed = ExpectsSeveralNodes ? MinDirectLinks : 1;
         string[] ready = [.. _links.Where(link => link.State < LinkState.NotReady).Select(link => link.Endpoint)];
         if (chosen.Count(ready.Contains) >= needed)
         {
@@ -339,7 +341,7 @@ internal sealed partial class NodePool<TNode>(
             {
                 hasTimedOut = true;
             }
-            catch (Exception exception)
+            catch (Exception exception) when (last is not null) // otherwise connecting has failed
             {
                 LogFailure(link, exception);
                 link.Close();
@@ -349,6 +351,15 @@ internal sealed partial class NodePool<TNode>(
 
     private void OnPolled(NodeLink<TNode> link, INodeConnection<TNode> connection, MemberList list)
     {
+        // Such a node would acknowledge writes that the cluster never gets, and replace the gateway's access tokens.
+        if (list.IsStandalone && ExpectsSeveralNodes)
+        {
+            throw new IOException(
+                "it is ignored, because it runs without Cluster:Join. Give it that setting, or restart the gateway "
+                    + "with only its address"
+            );
+        }
+
         lock (_lock)
         {
             if (link.List is null)

@@ -29,6 +29,9 @@ public sealed record HostServices
     /// <summary>The cluster's configuration. If null, <see cref="NodeSettings"/> has its settings.</summary>
     public INodeConfiguration? Configuration { get; init; }
 
+    /// <summary>True if this is a single node without <c>Cluster:Join</c>.</summary>
+    public bool IsStandalone { get; init; }
+
     /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 

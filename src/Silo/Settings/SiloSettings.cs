@@ -175,6 +175,7 @@ internal sealed record SiloSettings : CommonSettings
             Commands = new CommandEngine(log: loggers.CreateLogger<CommandEngine>()),
             CommandThread = new CommandThread(TimeProvider.System, onStuck: Environment.FailFast, StuckTime),
             NewQueryThread = static () => new CommandThread(TimeProvider.System),
+            IsStandalone = Cluster.Join.Count == 0 && SharedFolder is null, // --nodes runs a whole cluster
         };
 
     public NodeSettings ToNodeSettings() =>

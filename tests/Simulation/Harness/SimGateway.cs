@@ -52,6 +52,8 @@ internal sealed class SimGateway(
 
     public string JoinDescription => string.Join(',', Join);
 
+    public int JoinCount => Join.Length;
+
     /// <summary>Starts the process.</summary>
     public void Start()
     {

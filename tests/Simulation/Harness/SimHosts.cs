@@ -4,6 +4,7 @@ using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;
@@ -31,6 +32,9 @@ internal sealed class SimNode(
 
     /// <summary>The endpoint for gateways. The next process tells it to the membership.</summary>
     public string Endpoint { get; set; } = name;
+
+    /// <summary>Changes the replies to the polls of gateways.</summary>
+    public Func<MemberList, MemberList> ChangeMemberList { get; set; } = static list => list;
 
     /// <summary>Raised when the process ends.</summary>
     public event Action? Killed;

@@ -57,7 +57,8 @@ internal sealed class SimNodeConnection : INodeConnection<SimNodeConnection>
         {
             ResponderState state = await node.WaitForViewAsync(knownEpoch);
             SimMembership.Snapshot known = _network.Membership.KnownTo(node.Name);
-            MemberList reply = new MemberList(known.Version, known.Members, state).WithoutKnownMembers(knownVersion);
+            MemberList list = _machine.ChangeMemberList(new MemberList(known.Version, known.Members, state));
+            MemberList reply = list.WithoutKnownMembers(knownVersion);
             MembersSent += reply.Members.Length;
             return reply;
         });

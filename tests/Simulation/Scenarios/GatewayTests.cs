@@ -12,6 +12,7 @@ public sealed class GatewayTests
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(5);
 
+    private readonly List<string> _log = [];
     private SimCluster _cluster = null!;
     private int _keys;
 
@@ -221,9 +222,75 @@ public sealed class GatewayTests
         Assert.Equal(connections, Gateway.Connections);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void It_ignores_a_standalone_node_while_its_cluster_is_lost_and_says_so_once(bool isInJoin)
+    {
+        Start();
+        SimNode lone = _cluster.Nodes.Except(_cluster.Masters).First();
+        Gateway.Join = isInJoin ? [Primary.Endpoint, lone.Endpoint] : [Primary.Endpoint];
+        _cluster.Network.Separate(Gateway.Name, _cluster.Nodes.Except([lone]).Select(static node => node.Name));
+        _cluster.Kill(lone, Second);
+        ReportAlone(lone, isStandalone: true);
+        _cluster.RunFor(10 * Second);
+
+        Assert.Equal(WriteOutcome.Unavailable, Await(CreateAsync(hasKey: false)).Outcome);
+        Assert.NotNull(Gateway.Pool.NotReadyReason);
+        Assert.Single(_log, static line => line.Contains("runs without Cluster:Join", StringComparison.Ordinal));
+        _cluster.Network.HealLinks();
+        _cluster.RunFor(5 * Second);
+        Assert.Equal(Primary.Name, Await(CreateAsync()).Node);
+    }
+
+    [Fact]
+    public void It_keeps_trying_its_addresses_while_one_node_claims_to_be_the_whole_cluster()
+    {
+        Start();
+        SimNode lone = _cluster.Nodes.Except(_cluster.Masters).First();
+        Gateway.Join = [Primary.Endpoint, lone.Endpoint];
+        _cluster.Network.Separate(Gateway.Name, _cluster.Nodes.Except([lone]).Select(static node => node.Name));
+        ReportAlone(lone, isStandalone: false);
+        _cluster.RunFor(10 * Second);
+
+        _cluster.Network.HealLinks();
+        _cluster.RunFor(5 * Second);
+
+        Assert.Equal(Primary.Name, Await(CreateAsync()).Node);
+    }
+
+    [Theory]
+    [InlineData(1, WriteOutcome.Created)]
+    [InlineData(2, WriteOutcome.Unavailable)]
+    public void A_standalone_node_serves_a_gateway_with_one_address_and_can_grow(int addresses, WriteOutcome whileAlone)
+    {
+        Start();
+        SimNode lone = Primary;
+        ReportAlone(lone, isStandalone: true);
+        Gateway.Join = addresses == 1 ? [lone.Endpoint] : [lone.Endpoint, "not yet installed"];
+        Gateway.Restart();
+        _cluster.RunFor(5 * Second);
+        Assert.Equal(whileAlone, Await(CreateAsync(hasKey: false)).Outcome);
+
+        lone.ChangeMemberList = static list => list;
+        _cluster.RunFor(5 * Second);
+
+        Assert.Equal(_cluster.Nodes.Count, Linked.Length);
+        Assert.Equal(WriteOutcome.Created, Await(CreateAsync()).Outcome);
+    }
+
+    private static void ReportAlone(SimNode node, bool isStandalone) =>
+        node.ChangeMemberList = list =>
+            list with
+            {
+                Version = 0,
+                Members = Array.FindAll(list.Members, member => member.Name == node.Name),
+                IsStandalone = isStandalone,
+            };
+
     private void Start(int seed = 1, int nodes = 4)
     {
-        _cluster = new SimCluster(seed, new SimOptions { Nodes = nodes });
+        _cluster = new SimCluster(seed, new SimOptions { Nodes = nodes, OnLogged = _log.Add });
         _cluster.RunFor(Second);
         _cluster.Call(_cluster.Nodes[^1], node => node.WriteAsync(new Write($"key-{++_keys}", [1])));
         Gateway.Start();

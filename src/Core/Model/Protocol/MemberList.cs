@@ -13,12 +13,14 @@ namespace Diststore.Core.Model.Protocol;
 /// </param>
 /// <param name="Responder">The responding node.</param>
 /// <param name="Configuration">The cluster's configuration, if it is newer than the gateway's.</param>
+/// <param name="IsStandalone">True if the responder is a single node without <c>Cluster:Join</c>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberlist")]
 public sealed record MemberList(
     [property: Id(0)] long Version,
     [property: Id(1)] Member[] Members,
     [property: Id(4)] ResponderState Responder,
-    [property: Id(5)] ClusterConfiguration? Configuration = null
+    [property: Id(5)] ClusterConfiguration? Configuration = null,
+    [property: Id(6)] bool IsStandalone = false
 )
 {
     /// <summary>The time for which a node waits for a new view before it replies to a poll.</summary>
