@@ -83,6 +83,41 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         return StartAsync(settings, configure, time ?? AwakeTime.Clock, CancellationToken.None, services);
     }
 
+    /// <summary>Builds the server of a node. Its first address is that of HTTP, and its second that of Redis.</summary>
+    internal static WebApplication BuildPorts(
+        Node node,
+        TimeProvider time,
+        Action<ServerOptions>? configure = null,
+        bool hasRedisPort = true,
+        bool usesLocalCache = false
+    )
+    {
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.WebHost.UseKestrelCore();
+        var options = new ServerOptions { Name = node.Name };
+        configure?.Invoke(options);
+        builder.Services.AddDiststoreServer(options);
+        builder.Services.AddHttpApi(new HttpApiOptions(), options.Configuration.RequiresTokens);
+        builder.ListenOn([IPAddress.Loopback], port: 0);
+        if (hasRedisPort)
+        {
+            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), usesLocalCache);
+            builder.ListenForRedis(port);
+            builder.Services.AddSingleton<IMessageBus>(node).AddSingleton<IRedisLocator>(node);
+        }
+
+        builder.Services.AddSingleton(time);
+        builder.Services.AddSingleton<IClusterStats>(services => new SingleNodeStats(
+            node.Name,
+            services.GetRequiredService<IRequestStats>()
+        ));
+        builder.Services.AddSingleton<IClusterEvents>(new NoEvents(node.Name));
+        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin).AddSingleton(node.LocalEntries);
+        WebApplication app = builder.Build();
+        app.UseDiststore();
+        return app;
+    }
+
     private static async Task<DiststoreTestNode> StartAsync(
         NodeSettings settings,
         Action<ServerOptions>? configure,
@@ -101,29 +136,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             Random = new Random(),
         }.Build();
 
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore();
-        var options = new ServerOptions { Name = Name };
-        configure?.Invoke(options);
-        builder.Services.AddDiststoreServer(options);
-        builder.Services.AddHttpApi(new HttpApiOptions(), options.Configuration.RequiresTokens);
-        builder.ListenOn([IPAddress.Loopback], port: 0);
-        if (services is not null)
-        {
-            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), UsesLocalCache: false);
-            builder.ListenForRedis(port);
-            builder.Services.AddSingleton<IMessageBus>(node).AddSingleton<IRedisLocator>(node);
-        }
-
-        builder.Services.AddSingleton(time);
-        builder.Services.AddSingleton<IClusterStats>(static services => new SingleNodeStats(
-            Name,
-            services.GetRequiredService<IRequestStats>()
-        ));
-        builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
-        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin).AddSingleton(node.LocalEntries);
-        WebApplication app = builder.Build();
-        app.UseDiststore();
+        WebApplication app = BuildPorts(node, time, configure, hasRedisPort: services is not null);
         node.Start();
         try
         {

@@ -34,6 +34,8 @@ internal sealed class TestGateway : IAsyncDisposable
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Http.Port}") };
     }
 
+    public Uri Address => _http.BaseAddress!;
+
     public int RedisPort { get; }
 
     public int LocalCachePort { get; }

@@ -192,10 +192,6 @@ internal sealed class LocalCache
         }
     }
 
-    /// <summary>Returns whether a change of the key is known that is newer than the result of a read.</summary>
-    public bool IsSuperseded(string key, in ReadResult result) =>
-        result.ToCacheEntry(key) is { } entry && IsSuperseded(entry);
-
     /// <summary>
     /// Invalidates the keys of a page that this process is about to pass on to its clients. Such a page can be ahead of
     /// the cache's own polls. Otherwise a client that learns of a change could read the old value here, and keep it.

@@ -2,7 +2,6 @@ using Diststore.Cluster.Caching;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 
 namespace Diststore.Cluster.Gateways;
@@ -38,7 +37,7 @@ internal sealed class CachedReads(
 
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
-    private readonly SingleFlight<SharedReadKey, ReadResult> _sharedFetches = new();
+    private readonly SharedFetches _shared = new(cache, name, stalenessBound);
     private readonly MultiGet _multiGet = new(
         name,
         new ConcurrencyLimiter(
@@ -47,7 +46,8 @@ internal sealed class CachedReads(
             MaxMultiGetWait,
             time,
             TaskCreationOptions.RunContinuationsAsynchronously
-        )
+        ),
+        new SharedFetches(cache, name, stalenessBound)
     );
 
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options)
@@ -58,7 +58,7 @@ internal sealed class CachedReads(
         }
 
         // A MaxAge at or above the staleness bound has no effect on freshness. It is removed, because only reads
-        // without a MaxAge can share a call to a node.
+        // with the same options can share a call to a node.
         if (options.MaxAge >= stalenessBound)
         {
             options = options with { MaxAge = null };
@@ -76,13 +76,13 @@ internal sealed class CachedReads(
             return new ValueTask<ReadResult>(NotCached(found, options));
         }
 
-        return new ValueTask<ReadResult>(HandleMissAsync(cache, key, options));
+        return new ValueTask<ReadResult>(HandleMissAsync(key, options with { IncludesOrigin = true }));
     }
 
     /// <summary>Reads many keys. Strong reads are not supported.</summary>
     public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query)
     {
-        ReadResult[] results = FindMany(query);
+        ReadResult[] results = [.. query.Keys.Select(key => Find(key, query.Options))];
         bool hasAll = results.All(static result => MultiGetResult.IsKnown(result));
 
         // OnlyIfCached forbids a fetch, except at a gateway without a local cache. Such a gateway forwards the read
@@ -90,13 +90,8 @@ internal sealed class CachedReads(
         bool mayFetch = cache is null || !query.Options.OnlyIfCached;
         if (!hasAll && mayFetch)
         {
-            // FillAsync calls FindMany again after it has waited for its limiter, because another read may have fetched
-            // the same keys meanwhile.
-            results = await _multiGet.FillAsync(
-                query,
-                MultiGetRequest.MaxValueBytes,
-                () => FindMany(query),
-                keys => FetchManyAsync(keys, query.Options, DestinationOf(keys, query.Options))
+            results = await _multiGet.FillAsync(query, MultiGetRequest.MaxValueBytes, results, keys =>
+                FetchManyAsync(keys, query.Options, DestinationOf(keys, query.Options))
             );
         }
 
@@ -106,14 +101,12 @@ internal sealed class CachedReads(
     /// <summary>Fetches a batch of <see cref="CacheRefresher"/>, and caches the results.</summary>
     public Task<ReadResult[]> RefreshAsync(string[] keys) => FetchManyAsync(keys, options: default, Destination.Polled);
 
-    private ReadResult[] FindMany(MultiGetRequest query) => [.. query.Keys.Select(key => Find(key, query.Options))];
-
     // Looks up one key of a multi-get. A multi-get returns expiry times, so a cached entry without its expiry time
     // counts as a miss.
     private ReadResult Find(string key, ReadOptions options)
     {
         LookupResult found = cache?.Find(key) ?? default;
-        if (found.ToResult(options, stalenessBound, name) is { } hit && !MultiGet.LacksExpiryTime(hit))
+        if (found.ToResult(options, stalenessBound, name) is { LacksExpiryTime: false } hit)
         {
             return hit;
         }
@@ -129,47 +122,8 @@ internal sealed class CachedReads(
         return new ReadResult(ReadOutcome.NotCached, Entry: null, name, detail);
     }
 
-    private async Task<ReadResult> HandleMissAsync(LocalCache cache, string key, ReadOptions options)
-    {
-        // Only reads with the default consistency share a fetch.
-        if (!options.AcceptsDefaultConsistency || options.MaxStale > TimeSpan.Zero)
-        {
-            return await FetchAsync(key, options);
-        }
-
-        await cache.RefreshQueue.JoinAsync(key);
-        if (cache.Find(key).ToResult(options, stalenessBound, name) is { } refreshed)
-        {
-            return refreshed with { ForwardReason = ForwardReason.Miss, IsStored = true };
-        }
-
-        ReadResult result = await JoinFetchAsync(key, options, out bool joinedEarlierFetch);
-        if (joinedEarlierFetch && !IsReplicated(result))
-        {
-            // The shared fetch began before this read, so its "not found" or local-only entry may be stale. The next
-            // shared fetch begins after this read has arrived, so one repetition is enough.
-            return await JoinFetchAsync(key, options, out _);
-        }
-
-        if (joinedEarlierFetch && (result.Age > stalenessBound || cache.IsSuperseded(key, result)))
-        {
-            return await FetchAsync(key, options);
-        }
-
-        return result;
-    }
-
-    // Starts a fetch of the key, or joins the one that another read has started.
-    private Task<ReadResult> JoinFetchAsync(string key, ReadOptions options, out bool joinedEarlierFetch) =>
-        _sharedFetches.JoinAsync(
-            new SharedReadKey(key, options.Scope, options.NoStore),
-            () => FetchAsync(key, new ReadOptions(options.Scope, NoStore: options.NoStore, IncludesOrigin: true)),
-            out joinedEarlierFetch
-        );
-
-    // True if an entry was found, and is not local-only. A local-only entry has the version LogPosition.Zero.
-    private static bool IsReplicated(in ReadResult result) =>
-        result.Outcome == ReadOutcome.Found && result.Entry!.Version != LogPosition.Zero;
+    private Task<ReadResult> HandleMissAsync(string key, ReadOptions options) =>
+        _shared.ReadAsync(key, options, () => FetchAsync(key, options));
 
     private async Task<ReadResult> FetchAsync(string key, ReadOptions options)
     {

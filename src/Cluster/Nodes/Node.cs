@@ -433,6 +433,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _context.Settings.ReplyTimeout,
             time
         );
+        var shared = new SharedFetches(_roleManager.LocalCache, Name, _context.Settings.MaxStaleness);
         return new ReadDispatcher(
             _context,
             _roleManager,
@@ -441,7 +442,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _poller,
             readPath,
             new SnapshotBatcher(_primaryClient.AskForSnapshotAsync, Name, _locator.Timeout, time),
-            new MultiGet(Name, multiGets)
+            new MultiGet(Name, multiGets, shared)
         );
     }
 

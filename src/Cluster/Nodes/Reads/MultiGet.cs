@@ -1,3 +1,4 @@
+using Diststore.Cluster.Caching;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Reads;
 
@@ -11,7 +12,8 @@ namespace Diststore.Cluster.Nodes.Reads;
 /// </summary>
 /// <param name="name">The name of this process.</param>
 /// <param name="limiter">Limits the reads in progress.</param>
-internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
+/// <param name="shared">Shares the fetches among the multi-gets.</param>
+internal sealed class MultiGet(string name, ConcurrencyLimiter limiter, SharedFetches shared)
 {
     /// <summary>
     /// Limits the concurrent reads of a node that call other nodes. Each keeps two things in memory: the response for
@@ -26,22 +28,13 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     public static ReadResult TooManyWaiting(string name) =>
         new(ReadOutcome.Busy, Entry: null, name, "too many reads of many keys are waiting");
 
-    /// <summary>
-    /// True if the entry expires, but this process knows only its remaining time to live and not its expiry time. A
-    /// process caches such an entry after its own client has written it, because only the primary assigns expiry
-    /// times. A multi-get returns expiry times, so it must fetch such an entry.
-    /// </summary>
-    public static bool LacksExpiryTime(in ReadResult read) =>
-        read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
-
     /// <summary>Completes the results of a multi-get by fetching the keys that this process lacks.</summary>
     /// <param name="query">The keys and options of the read.</param>
     /// <param name="maxValueBytes">
     /// Limits the total size of the values. The answer ends with the value that exceeds the limit.
     /// </param>
-    /// <param name="find">
-    /// Looks up the keys in this process. Returns one result for each key, with <see cref="ReadOutcome.NotCached"/> for
-    /// the keys to fetch. Runs after the limiter has admitted the read.
+    /// <param name="results">
+    /// The result of the look-up for each key, with <see cref="ReadOutcome.NotCached"/> for the keys to fetch.
     /// </param>
     /// <param name="fetch">
     /// Reads the given keys from another process. May return results for only the first few keys, but returns at least
@@ -51,18 +44,17 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     public Task<ReadResult[]> FillAsync(
         MultiGetRequest query,
         long maxValueBytes,
-        Func<ReadResult[]> find,
+        ReadResult[] results,
         Func<string[], Task<ReadResult[]>> fetch
-    ) => limiter.RunAsync(() => FetchMissesAsync(query, maxValueBytes, find, fetch), () => [TooManyWaiting(name)]);
+    ) => limiter.RunAsync(() => FetchMissesAsync(query, maxValueBytes, results, fetch), () => [TooManyWaiting(name)]);
 
-    private static async Task<ReadResult[]> FetchMissesAsync(
+    private async Task<ReadResult[]> FetchMissesAsync(
         MultiGetRequest query,
         long maxValueBytes,
-        Func<ReadResult[]> find,
+        ReadResult[] results,
         Func<string[], Task<ReadResult[]>> fetch
     )
     {
-        ReadResult[] results = find();
         long valueBytes = 0;
         int answeredCount = 0; // the results before this index are part of the answer
         int fetchedEnd = 0; // the misses before this index have been fetched
@@ -71,7 +63,8 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
             if (answeredCount >= fetchedEnd && results[answeredCount].Outcome == ReadOutcome.NotCached)
             {
                 int[] misses = IndexesOfMisses(results, from: answeredCount);
-                ReadResult[] fetched = await fetch([.. misses.Select(index => query.Keys[index])]);
+                string[] keys = [.. misses.Select(index => query.Keys[index])];
+                ReadResult[] fetched = await shared.ReadFirstAsync(keys, query.Options, fetch);
                 foreach ((int index, ReadResult result) in misses.Zip(fetched))
                 {
                     // If the look-up in this process gave a reason for the miss, the fetched result reports it.

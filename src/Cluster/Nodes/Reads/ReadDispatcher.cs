@@ -186,7 +186,7 @@ internal sealed class ReadDispatcher(
     }
 
     private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
-        multiGet.FillAsync(query, maxValueBytes, () => results, keys => readPath.ReadFirstAsync(keys, query.Options));
+        multiGet.FillAsync(query, maxValueBytes, results, keys => readPath.ReadFirstAsync(keys, query.Options));
 
     private ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
@@ -314,7 +314,7 @@ internal sealed class ReadDispatcher(
 
     private ReadResult ToHitOrNotCached(in LookupResult found, in ReadOptions options)
     {
-        if (!options.IsStrong && ToHit(found, options) is { } hit && !MultiGet.LacksExpiryTime(hit))
+        if (!options.IsStrong && ToHit(found, options) is { LacksExpiryTime: false } hit)
         {
             return hit;
         }

@@ -5,7 +5,6 @@ using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
@@ -19,15 +18,15 @@ namespace Diststore.Cluster.Nodes.Reads;
 /// <list type="number">
 /// <item><see cref="ReadDispatcher"/> tries this node's own data first. If the entry is missing or too old, the read
 /// continues here. So does a strong read, unless this node is the primary and holds the read lease.</item>
-/// <item>If <see cref="CacheRefresher"/> is fetching the key, the read waits for that copy.</item>
-/// <item>Concurrent reads of a key share one <em>search</em>, which consists of the following steps.</item>
+/// <item><see cref="SharedFetches"/> lets the read wait for a refresh of the key, and share the following steps with
+/// concurrent reads.</item>
 /// <item>A node that is not an in-sync master sends a who-has query. It fetches from the first
 /// <em>holder</em>: a node that responds that it has the key.</item>
 /// <item>Without a fresh value the node asks the primary. It caches the answer, also a "not found".</item>
 /// <item>After "not found", <see cref="LocalSearch"/> looks for a local-only entry, if the read asks for one.</item>
 /// </list>
-/// Strong reads and reads with a minimum sequence share no search and ask no holders. They go to the primary. So do
-/// the reads of a hot key that has just changed, because the holders have dropped their copies too.
+/// Strong reads and reads with a minimum sequence ask no holders. They go to the primary. So do the reads of a hot key
+/// that has just changed, because the holders have dropped their copies too.
 /// </remarks>
 internal sealed class ReadPath(
     NodeContext context,
@@ -45,7 +44,7 @@ internal sealed class ReadPath(
     private const int MaxConcurrentSingleReads = 4;
 
     private readonly LocalSearch _localSearch = new(context, locator);
-    private readonly SingleFlight<SharedReadKey, ReadResult> _searches = new();
+    private readonly SharedFetches _shared = new(roleManager.LocalCache, context.Name, context.Settings.MaxStaleness);
 
     private string Name => context.Name;
 
@@ -68,41 +67,8 @@ internal sealed class ReadPath(
             return await AnswerOnlyIfCachedAsync(key, options, reason);
         }
 
-        if (options.AcceptsDefaultConsistency)
-        {
-            await Cache.RefreshQueue.JoinAsync(key);
-            if (Cache.Find(key).ToResult(options, StalenessBound, Name) is { } refreshed)
-            {
-                return refreshed with { ForwardReason = reason, IsStored = true };
-            }
-        }
-
-        ReadResult result;
-        if (options.IsStrong || options.MinSequence > 0 || Cache.RefreshQueue.Contains(key))
-        {
-            result = await AskPrimaryAsync(key, options);
-            return result with { ForwardReason = reason };
-        }
-
-        result = await JoinSearchAsync(key, options, out bool joinedEarlierSearch);
-        if (joinedEarlierSearch && MayHaveMissedLocalOnly(options, result))
-        {
-            // The shared search began before this read, so it may have missed a put or delete of a local-only entry.
-            // The next shared search begins after this read has arrived, so one repetition is enough.
-            result = await JoinSearchAsync(key, options, out _);
-        }
-
-        // The result of a shared search may be older than this read allows, or older than its client's last write.
-        bool isTooOld = MultiGetResult.IsKnown(result) && result.Age > options.EffectiveBound(StalenessBound);
-        if (isTooOld || (joinedEarlierSearch && Cache.IsSuperseded(key, result)))
-        {
-            result = await AskPrimaryAsync(key, options);
-        }
-
-        return result with
-        {
-            ForwardReason = reason,
-        };
+        ReadResult result = await _shared.ReadAsync(key, options, () => SearchOrAskPrimaryAsync(key, options));
+        return result with { ForwardReason = reason };
     }
 
     /// <summary>
@@ -123,7 +89,7 @@ internal sealed class ReadPath(
         for (int i = 0; i < results.Length; i++)
         {
             // A multi-get returns expiry times. A cached entry may lack its expiry time, so the primary is asked.
-            if (MultiGet.LacksExpiryTime(results[i]))
+            if (results[i].LacksExpiryTime)
             {
                 results[i] = await AskPrimaryAsync(keys[i], options);
             }
@@ -158,13 +124,18 @@ internal sealed class ReadPath(
         return NotCached(Name, reason);
     }
 
-    // Concurrent misses for one key share one search.
-    private Task<ReadResult> JoinSearchAsync(string key, ReadOptions options, out bool joinedEarlierSearch) =>
-        _searches.JoinAsync(
-            new SharedReadKey(key, options.Scope, options.NoStore),
-            () => SearchAsync(key, options),
-            out joinedEarlierSearch
-        );
+    private async Task<ReadResult> SearchOrAskPrimaryAsync(string key, ReadOptions options)
+    {
+        if (options.IsStrong || options.MinSequence > 0 || Cache.RefreshQueue.Contains(key))
+        {
+            return await AskPrimaryAsync(key, options);
+        }
+
+        // A search accepts any age within the staleness bound, and this read may allow less.
+        ReadResult result = await SearchAsync(key, options);
+        bool isTooOld = MultiGetResult.IsKnown(result) && result.Age > options.EffectiveBound(StalenessBound);
+        return isTooOld ? await AskPrimaryAsync(key, options) : result;
+    }
 
     private async Task<ReadResult> SearchAsync(string key, ReadOptions options)
     {
@@ -351,19 +322,6 @@ internal sealed class ReadPath(
             RemainingTimeToLive: reply.RemainingTimeToLive - fetched.SentAt.Age(context.Time),
             FetchedFrom: fetched.Node == Name ? null : fetched.Node
         );
-    }
-
-    // True if a put or delete of a local-only entry could have changed the result. A local-only entry has the version
-    // LogPosition.Zero.
-    private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result)
-    {
-        if (options.Scope != ReadScope.IncludingLocalOnly)
-        {
-            return false;
-        }
-
-        bool isLocalOnlyEntry = result.Entry?.Version == LogPosition.Zero;
-        return result.Outcome == ReadOutcome.NotFound || isLocalOnlyEntry;
     }
 
     // Fetches from the holders in the order of their answers. Returns null if none has a fresh value in time.

@@ -120,6 +120,13 @@ public readonly record struct ReadResult(
 )
 {
     /// <summary>
+    /// True if the entry expires, but this process knows only its remaining time to live and not its expiry time. A
+    /// process caches such an entry after its own client has written it, because only the primary assigns expiry
+    /// times. A multi-get returns expiry times, so it must fetch such an entry.
+    /// </summary>
+    internal bool LacksExpiryTime => this is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
+
+    /// <summary>
     /// Returns whether the process <paramref name="name"/> has answered from its own data. A gateway passes a node's
     /// hit on with that node's name.
     /// </summary>

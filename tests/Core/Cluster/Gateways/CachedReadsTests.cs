@@ -67,7 +67,7 @@ public sealed class CachedReadsTests : IDisposable
         {
             _answers.Enqueue(() => Found(7) with { Origin = null });
             Assert.Equal("a", (await _reads.GetAsync("key", options)).Node);
-            Assert.Equal(options, _requests[^1]);
+            Assert.Equal(options with { IncludesOrigin = true }, _requests[^1]);
         }
 
         _time.Advance(Bound);
@@ -144,6 +144,28 @@ public sealed class CachedReadsTests : IDisposable
         Assert.Equal(3, _requests.Count);
     }
 
+    [Theory]
+    [InlineData("max-age")]
+    [InlineData("max-stale")]
+    [InlineData("min-sequence")]
+    public async Task A_crowd_shares_a_fetch_also_with(string option)
+    {
+        ReadOptions options = option switch
+        {
+            "max-age" => new ReadOptions(MaxAge: Bound / 2),
+            "max-stale" => new ReadOptions(MaxStale: Bound),
+            _ => new ReadOptions(MinSequence: 7),
+        };
+        _gate = new TaskCompletionSource();
+        _answers.Enqueue(static () => Found(7));
+
+        Task<ReadResult>[] reads = [.. Enumerable.Range(0, 100).Select(_ => _reads.GetAsync("key", options).AsTask())];
+        _gate.SetResult();
+
+        Assert.All(await Task.WhenAll(reads), static read => Assert.Equal(Point(7), read.Entry!.Version));
+        Assert.Single(_requests);
+    }
+
     [Fact]
     public async Task A_read_does_not_share_a_result_that_is_older_than_a_known_change()
     {
@@ -198,7 +220,7 @@ public sealed class CachedReadsTests : IDisposable
         _answers.Enqueue(static () => Found(7));
         var options = new ReadOptions(MaxStale: TimeSpan.MaxValue);
         await _reads.GetAsync("key", options);
-        Assert.Equal(options, Assert.Single(_requests));
+        Assert.Equal(options with { IncludesOrigin = true }, Assert.Single(_requests));
     }
 
     [Fact]
@@ -305,6 +327,7 @@ public sealed class CachedReadsTests : IDisposable
         _requests.Add(options);
         _fetching.Release();
         await _gate.Task;
+        await Task.Yield(); // a real call never ends at once
         return _answers.Dequeue()();
     }
 }
