@@ -336,5 +336,24 @@ public sealed class ClusterDiststoreTests
         Assert.Equal(ReadOutcome.NotCached, read.Outcome);
     }
 
+    [Fact]
+    public async Task The_first_poll_for_a_blocking_command_leaves_the_copies_to_reads_that_accept_stale_data()
+    {
+        var nodes = new FakeNodes(new GatewaySettings(), "a");
+        nodes.Report("a");
+        LocalCache cache = nodes.Cache.Cache!;
+        var first = new InvalidationPage(Guid.NewGuid(), [], new(1, 5), IsComplete: true, RequiresReset: true, default);
+        cache.Advance(cache.CurrentState, first, FreshnessTimestamp.Now(nodes.Time));
+        cache.TryAdd(new Entry("key", [1], null, first.Through), first.Timeline, first.Through, null);
+        nodes["a"].Answer = (_, _) => new GatewayInvalidationReply(first with { Through = new(1, 6) }, default);
+
+        // The masters die after this reply, so the cache's own polls never reach its position.
+        await nodes.Store.GetInvalidationsAsync(new(default, Since: null, default, default, default));
+
+        var stale = new ReadOptions(MaxStale: TimeSpan.FromHours(1), OnlyIfCached: true);
+        Assert.Equal(ReadOutcome.Found, (await nodes.Store.GetAsync("key", stale)).Outcome);
+        Assert.Equal(ReadOutcome.Found, (await nodes.Store.ReadManyAsync(new(["key"], stale))).Read.Outcome);
+    }
+
     private static ReadResult Found(string key) => new(ReadOutcome.Found, new Entry(key, [], null, default), "b");
 }

@@ -38,7 +38,7 @@ internal sealed class CacheAdmission(CacheTable table)
     /// <summary>The timeline id of <see cref="CompleteThrough"/>.</summary>
     public Guid Timeline { get; private set; }
 
-    /// <summary>Entries below this version must not be served. See <see cref="OnUnknownChanges"/>.</summary>
+    /// <summary>Entries below this version count as superseded. See <see cref="OnUnknownChanges"/>.</summary>
     public LogPosition MinVersion =>
         (CompleteThrough ?? LogPosition.Zero) < _unknownChangesThrough ? _unknownChangesThrough : LogPosition.Zero;
 

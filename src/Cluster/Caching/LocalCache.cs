@@ -63,11 +63,6 @@ internal sealed class LocalCache
         // The state is read before the entry, so the entry is at least as fresh as the state says.
         CacheState state = _state;
         _table.TryGet(key, out Entry? cached, out TimeSpan? timeToLive, isForPeer);
-        if (cached?.Version < state.MinVersion)
-        {
-            cached = null;
-        }
-
         bool isAbsent = cached is { IsTombstone: true };
         return new LookupResult(
             isAbsent ? null : cached,
@@ -75,7 +70,8 @@ internal sealed class LocalCache
             state.CompleteThrough ?? LogPosition.Zero,
             state.Timeline,
             timeToLive,
-            IsAbsent: isAbsent
+            IsAbsent: isAbsent,
+            MayBeSuperseded: cached?.Version < state.MinVersion
         );
     }
 

@@ -17,6 +17,10 @@ namespace Diststore.Cluster.Caching;
 /// whether the entry has expired.
 /// </param>
 /// <param name="IsAbsent">True if the key is known not to exist. False if this process only lacks it.</param>
+/// <param name="MayBeSuperseded">
+/// True if clients of this process may know of a change that the cache has not yet polled. In an outage this lasts, so
+/// a read that accepts stale data still gets the answer.
+/// </param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct LookupResult(
     Entry? Entry,
@@ -25,7 +29,8 @@ internal readonly record struct LookupResult(
     Guid Timeline,
     TimeSpan? RemainingTimeToLive = null,
     bool IsExpiryUnknown = false,
-    bool IsAbsent = false
+    bool IsAbsent = false,
+    bool MayBeSuperseded = false
 )
 {
     /// <summary>
@@ -38,6 +43,7 @@ internal readonly record struct LookupResult(
     /// <summary>Returns whether the answer is fresh enough for a read, given the process' staleness bound.</summary>
     public bool Satisfies(in ReadOptions options, TimeSpan stalenessBound) =>
         HasAnswer(options)
+        && (!MayBeSuperseded || options.MaxStale > TimeSpan.Zero)
         && Age <= options.EffectiveBound(stalenessBound)
         && CompleteThrough.Sequence >= options.MinSequence;
 

@@ -305,7 +305,8 @@ internal sealed class ReadDispatcher(
         }
 
         // An entry within the staleness bound is refused only if the request demands more than the default consistency.
-        return found.Age > context.Settings.MaxStaleness ? ForwardReason.Stale : ForwardReason.Request;
+        bool isStale = found.Age > context.Settings.MaxStaleness || found.MayBeSuperseded;
+        return isStale ? ForwardReason.Stale : ForwardReason.Request;
     }
 
     // Returns null if this node has no answer that is fresh enough for the read.
