@@ -35,6 +35,7 @@ public sealed class MasterRegistry : IRegistry
     private readonly SingleFlight<StoredView> _reads;
     private readonly SingleFlight<MasterView?> _rounds;
     private readonly SingleFlight<MasterView, bool> _checks = new();
+    private readonly SingleFlight<MasterView, MasterView?> _replacements = new(); // by the next view
     private readonly FailureTimeouts _timeouts;
     private readonly long _startedAt;
 
@@ -192,7 +193,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         MasterView next = view with { Epoch = epoch + 1, OtherInSync = true };
-        return await ReplaceAsync(stored, next, "the learner is in sync");
+        return await ReplaceAsync(stored, new ViewChange(next, "the learner is in sync"));
     }
 
     /// <inheritdoc/>
@@ -210,7 +211,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         MasterView next = view with { Epoch = epoch + 1, Primary = view.Other!, Other = primary };
-        return await ReplaceAsync(stored, next, "the primary hands over");
+        return await ReplaceAsync(stored, new ViewChange(next, "the primary hands over"));
     }
 
     /// <inheritdoc/>
@@ -246,7 +247,8 @@ public sealed class MasterRegistry : IRegistry
         }
 
         MasterView withGrace = view with { Epoch = epoch + 1, Other = null, OtherInSync = false, RestartGrace = grace };
-        return await ReplaceAsync(stored, withGrace, $"{master.Name} stops, for at most {grace.Duration}");
+        var change = new ViewChange(withGrace, $"{master.Name} stops, for at most {grace.Duration}");
+        return await ReplaceAsync(stored, change);
     }
 
     /// <inheritdoc/>
@@ -518,7 +520,7 @@ public sealed class MasterRegistry : IRegistry
         {
             long epoch = ViewRecovery.NextEpoch(remembered, detector.Replies);
             const string Reason = "the registry had no current record of the masters, and took the one on their disks";
-            await ReplaceAsync(stored, remembered with { Epoch = epoch }, Reason);
+            await ReplaceAsync(stored, new ViewChange(remembered with { Epoch = epoch }, Reason));
         }
         else
         {
@@ -528,12 +530,14 @@ public sealed class MasterRegistry : IRegistry
 
     private Guid NewId() => RandomIds.Create(_random);
 
-    private Task<MasterView?> ReplaceAsync(StoredView stored, MasterView next, string reason) =>
-        ReplaceAsync(stored, new ViewChange(next, reason));
+    // A primary repeats its request while slow voters still store the view. A second write could reach another voter,
+    // and the two would undo each other's promises.
+    private Task<MasterView?> ReplaceAsync(StoredView stored, ViewChange change) =>
+        _replacements.JoinAsync(change.Next, () => ReplaceOnceAsync(stored, change), out _);
 
     // Stores the next view and announces it. Returns the view that the storage holds afterwards. If the write failed,
     // that may be another one.
-    private async Task<MasterView?> ReplaceAsync(StoredView stored, ViewChange change)
+    private async Task<MasterView?> ReplaceOnceAsync(StoredView stored, ViewChange change)
     {
         MasterView next = change.Next;
         bool isReplaced = false;

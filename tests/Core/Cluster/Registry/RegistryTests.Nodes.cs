@@ -174,17 +174,21 @@ public sealed partial class RegistryTests
             return Task.FromResult(new StoredView(View, _tag, Committed));
         }
 
-        public Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
+        /// <summary>Called when a write begins. The write waits for the task.</summary>
+        public Func<Task> BeforeWrite { get; set; } = static () => Task.CompletedTask;
+
+        public async Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
         {
+            await BeforeWrite();
             if (RefusalReason is not null)
             {
-                return Task.FromException<bool>(new IOException(RefusalReason));
+                throw new IOException(RefusalReason);
             }
 
             bool fits = (int)read.Tag! == _tag;
             Changes += fits && (View, Committed) != (next, committed) ? 1 : 0;
             (View, Committed) = fits ? (next, committed) : (View, Committed);
-            return Task.FromResult(fits);
+            return fits;
         }
     }
 

@@ -2,6 +2,7 @@ using Diststore.Cluster.Registry;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Views;
+using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Cluster.Registry;
 
@@ -64,6 +65,49 @@ public sealed partial class RegistryTests
             await RoundsAsync(registry, 1);
             Assert.True(_nodes.View.OtherInSync);
         }
+    }
+
+    [Fact]
+    public async Task A_repeated_request_shares_the_slow_write_of_its_view()
+    {
+        MasterRegistry registry = Begin(Grace);
+        FakeNode a = _nodes.Add("a");
+        FakeNode b = _nodes.Add("b");
+        _nodes.Store(a, b, inSync: false);
+        var mayEnd = new TaskCompletionSource();
+        int writes = 0;
+        _nodes.BeforeWrite = () =>
+        {
+            Interlocked.Increment(ref writes);
+            return mayEnd.Task;
+        };
+
+        Task<MasterView?> first = registry.AddToInSyncAsync(5, a.Id, b.Id, sequence: 0);
+        Task<MasterView?> repeated = registry.AddToInSyncAsync(5, a.Id, b.Id, sequence: 0);
+        mayEnd.SetResult();
+
+        Assert.All(await Task.WhenAll(first, repeated), static view => Assert.True(view!.OtherInSync));
+        Assert.Equal(1, writes);
+    }
+
+    [Fact]
+    public async Task A_write_that_hangs_delays_no_other_view()
+    {
+        MasterRegistry registry = Begin(Grace);
+        FakeNode a = _nodes.Add("a");
+        FakeNode b = _nodes.Add("b");
+        _nodes.Store(a, b, inSync: false);
+        var hasBegun = new TaskCompletionSource();
+        var mayEnd = new TaskCompletionSource();
+        _nodes.BeforeWrite = () => hasBegun.TrySetResult() ? mayEnd.Task : Task.CompletedTask;
+        Task adding = registry.AddToInSyncAsync(5, a.Id, b.Id, sequence: 0);
+        await hasBegun.Task;
+
+        MasterView? view = await registry.RemoveFromInSyncAsync(5, a.Id).WaitAsync(Eventually.Timeout);
+
+        Assert.Null(view!.Other);
+        mayEnd.SetResult();
+        await adding;
     }
 
     [Fact]
