@@ -44,7 +44,13 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
             return null;
         }
 
-        VoterReply[] replies = await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id));
+        VoterReply[] replies = await ReadAcceptedAsync(voters);
+        if (replies is [])
+        {
+            // Even the own voter is late, so slow disks are busy with a change. A round would undo its promises.
+            replies = await ReadAcceptedAsync(voters);
+        }
+
         if (!IsChosen(voters, replies))
         {
             return null;
@@ -57,7 +63,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
 
     /// <summary>Returns whether a majority of these voters answers, and may vote.</summary>
     public async Task<bool> IsMajorityVotingAsync(VoterSet voters) =>
-        IsGranted(voters, await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id)));
+        IsGranted(voters, await ReadAcceptedAsync(voters));
 
     /// <summary>Changes the value and returns the chosen one.</summary>
     /// <param name="edit">
@@ -166,6 +172,9 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         IReadOnlyDictionary<Guid, long> writeCounts = ownVoter.WriteCountsOf(next);
         await AskAsync(asked, (voter, id) => voter.SaveWriteCountsAsync(id, writeCounts));
     }
+
+    private Task<VoterReply[]> ReadAcceptedAsync(VoterSet voters) =>
+        AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id));
 
     // Calls all voters, and returns their replies once these are a majority or all calls have ended. Refusals count
     // too. Otherwise a refused ballot would wait for a frozen voter. Calls that have not ended by then continue in the

@@ -28,6 +28,10 @@ public sealed class SickVoterTests(ITestOutputHelper output)
     public void A_slow_change_gets_no_rival_and_reads_add_no_writes() =>
         Seeds.Run(0, SeedCount, static seed => new SickVoters(seed).RunOneSlowChange());
 
+    [Fact]
+    public void A_read_behind_slow_fsyncs_is_no_rival() =>
+        Seeds.Run(0, SeedCount, static seed => new SickVoters(seed).RunReadBehindSlowFsyncs());
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -94,6 +94,22 @@ internal sealed class SickVoters
         _pump.Require(writes == 3, $"a promise, a value and the write counts took {writes} writes");
     }
 
+    /// <summary>A read that times out at all voters, behind their slow fsyncs, begins no ballot.</summary>
+    public void RunReadBehindSlowFsyncs()
+    {
+        var ballot = new Ballot(_a.Disk!.Promised.Number + 100, RandomIds.Create(_pump.Random));
+        foreach (SimVoter machine in new[] { _a, _b, _c })
+        {
+            machine.SaveTime = 1.2 * _timeouts.Vote;
+            machine.Scheduler.Post(() => machine.Voter!.PrepareAsync(machine.Disk!.Id, ballot));
+        }
+
+        _pump.RunUntil(_pump.Elapsed + (_timeouts.Vote / 10));
+        Run(_a, () => _a.Voter!.GetAsync());
+
+        _pump.Require(_b.Disk!.Promised == ballot, "a read has undone the promises of a change");
+    }
+
     /// <summary>The first voter of the list freezes, or its disk hangs. No client waits for a timeout.</summary>
     public void RunSilentVoter(bool hasHungDisk)
     {
