@@ -48,9 +48,10 @@ internal sealed class DiskBudget(long diskBytes, long blockCacheBytes)
     public DiskNeeds NeedsOf(long tableBytes, long keyBytes)
     {
         // A small store on a large disk never needs more than a second copy of its files.
-        long reserveBytes = Math.Min(ShareOfDisk(8), tableBytes + (2 * LogAndFlushBytes));
+        long maxReserveBytes = ShareOfDisk(8);
+        long reserveBytes = Math.Min(maxReserveBytes, tableBytes + (2 * LogAndFlushBytes));
         reserveBytes = Math.Max(reserveBytes, Math.Min(MinReserveBytes, ShareOfDisk(4)));
-        return new DiskNeeds(tableBytes, reserveBytes + keyBytes);
+        return new DiskNeeds(tableBytes, reserveBytes + keyBytes, maxReserveBytes);
     }
 
     /// <summary>Rates the free space of the disk.</summary>

@@ -19,7 +19,7 @@ public sealed class DiskBudgetTests
         var budget = new DiskBudget(disk * MiB, blockCacheBytes: 64 * MiB);
         DiskNeeds needs = budget.NeedsOf(tables * MiB, keyBytes: 0);
 
-        Assert.Equal(new DiskNeeds(tables * MiB, reserve * MiB), needs);
+        Assert.Equal(new DiskNeeds(tables * MiB, reserve * MiB, disk * MiB / 8), needs);
         Assert.Equal(DiskSpace.Enough, budget.Rate(reserve * MiB, needs));
         Assert.Equal(DiskSpace.Low, budget.Rate((reserve * MiB) - 1, needs));
         Assert.Equal(DiskSpace.Low, budget.Rate(reserve * MiB, budget.NeedsOf(tables * MiB, keyBytes: 1)));

@@ -58,7 +58,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public DiskSpace RecentSpace => RecentFreeBytes < SimDisk.ReserveBytes ? DiskSpace.Low : DiskSpace.Enough;
 
-    public DiskNeeds RecentNeeds => new(State.LiveBytes, SimDisk.ReserveBytes);
+    public DiskNeeds RecentNeeds => new(State.LiveBytes, SimDisk.ReserveBytes, SimDisk.ReserveBytes);
 
     public DiskStats ReadDiskStats() => disk.Content.ReadDiskStats();
 

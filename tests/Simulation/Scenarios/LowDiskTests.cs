@@ -41,6 +41,34 @@ public sealed class LowDiskTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public void A_former_master_has_room_in_place_of_its_old_files()
+    {
+        Start(new SimOptions { Nodes = 3 });
+        MakeLow(_secondary);
+        RequireWritesToResume();
+        _secondary.Drive.RoomBytes = 2 * _dataBytes;
+        Assert.InRange(_secondary.Disk.State.LiveBytes, _dataBytes, long.MaxValue);
+
+        MakeLow(_others[0]);
+
+        RequireWritesToResume();
+        Assert.Equal([_primary, _secondary], _cluster.Masters);
+    }
+
+    [Fact]
+    public void The_old_files_of_a_former_master_move_no_role_on_equal_disks_that_the_store_has_filled()
+    {
+        Start(new SimOptions { Nodes = 3 });
+        MakeLow(_secondary);
+        RequireWritesToResume();
+        _secondary.Drive.RoomBytes = _dataBytes + (3 * Reserve / 2);
+
+        MakeLow(_others[0]);
+
+        RequireSameRoles(2 * ResumeLimit);
+    }
+
+    [Fact]
     public void The_successor_is_the_node_with_room_and_not_the_one_with_the_most_keys()
     {
         Start(new SimOptions { Nodes = 4 });

@@ -170,7 +170,8 @@ internal sealed class StatusReporter(
                 context.Disk.LastFsync,
                 store.RecentSpace,
                 needs.FileBytes,
-                needs.ReserveBytes
+                needs.ReserveBytes,
+                needs.MaxReserveBytes
             ),
             Details = new NodeDetails(
                 context.Settings.Url,

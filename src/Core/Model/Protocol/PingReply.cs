@@ -123,12 +123,19 @@ public sealed record PingReply(
     public bool HasContacted(MasterId master) => Reached is not null && Reached.Contains(master);
 
     /// <summary>
-    /// Returns whether the node's disk is not low, and has room for a master's files and twice its reserve. With one
-    /// reserve, a copy could be low again at once. A disk that the node shares with a low master has no such room, and
-    /// neither has an empty disk of the size that the master's own store has filled.
+    /// Returns whether the node's disk is not low, and has room for a master's files in place of its own. Two reserves
+    /// must stay free, because with one, a copy could be low again at once. A disk that the node shares with a low
+    /// master has no such room, and neither has an empty disk of the size that the master's own store has filled.
     /// </summary>
-    public bool HasRoomFor(DiskReport master) =>
-        Disk.Space == DiskSpace.Enough && Details.FreeBytes > master.FileBytes + (2 * master.ReserveBytes);
+    public bool HasRoomFor(DiskReport master)
+    {
+        long growth = master.FileBytes - Disk.FileBytes;
+
+        // On a larger disk than the master's, the same files get a larger reserve.
+        long ownReserve = Math.Min(Disk.ReserveBytes + growth, Disk.MaxReserveBytes);
+        long reserves = master.ReserveBytes + Math.Max(master.ReserveBytes, ownReserve);
+        return Disk.Space == DiskSpace.Enough && Details.FreeBytes > growth + reserves;
+    }
 }
 
 /// <summary>The state of a node's disk, in the reply to a ping.</summary>
@@ -141,6 +148,7 @@ public sealed record PingReply(
 /// <param name="Space">The free space, compared with the needs of the node's store.</param>
 /// <param name="FileBytes">The size of the store's files.</param>
 /// <param name="ReserveBytes">The free space below which the disk is low; zero if it is unknown.</param>
+/// <param name="MaxReserveBytes">The size up to which the reserve grows with the files.</param>
 [GenerateSerializer, Immutable, Alias("diststore.diskreport")]
 public sealed record DiskReport(
     [property: Id(0)] bool HasWritten = false,
@@ -148,7 +156,8 @@ public sealed record DiskReport(
     [property: Id(2)] TimeSpan LastFsync = default,
     [property: Id(3)] DiskSpace Space = DiskSpace.Enough,
     [property: Id(4)] long FileBytes = 0,
-    [property: Id(5)] long ReserveBytes = 0
+    [property: Id(5)] long ReserveBytes = 0,
+    [property: Id(6)] long MaxReserveBytes = 0
 );
 
 /// <summary>The part of a <see cref="PingReply"/> that is mainly for operators.</summary>

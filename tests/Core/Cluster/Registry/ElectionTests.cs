@@ -49,6 +49,29 @@ public sealed class ElectionTests
         Assert.Equal([small], Rank([small]));
     }
 
+    // The master has files of 400 on a disk of 1000, and a reserve of 125.
+    [Theory]
+    [InlineData(600, 400, 125, 125, true)] // a former master with an equal disk
+    [InlineData(250, 400, 125, 125, false)] // the same, with other files
+    [InlineData(700, 0, 30, 125, true)] // an equal disk with other files
+    [InlineData(700, 0, 30, 10_000, false)] // a large disk, whose reserve would grow to 430
+    [InlineData(1000, 0, 30, 10_000, true)]
+    public void A_node_has_room_if_the_files_fit_in_place_of_its_own_and_beside_its_later_reserve(
+        long free,
+        long files,
+        long reserve,
+        long maxReserve,
+        bool expected
+    )
+    {
+        PingReply node = Node("a", 0) with
+        {
+            Details = new(FreeBytes: free),
+            Disk = new DiskReport(FileBytes: files, ReserveBytes: reserve, MaxReserveBytes: maxReserve),
+        };
+        Assert.Equal(expected, node.HasRoomFor(new DiskReport(FileBytes: 400, ReserveBytes: 125)));
+    }
+
     [Theory]
     [InlineData(50, 100)]
     [InlineData(500, 1000)]
