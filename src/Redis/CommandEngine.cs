@@ -231,7 +231,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 keys.SetEventFlags(events.Flags);
                 break;
             case ExtendAckDeadline extend:
-                UnackedPops.Extend(keys, extend.Id);
+                UnackedPops.Extend(keys, extend.Id, extend.VisibilityTimeout);
                 break;
             case AckPop ack:
                 keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));

@@ -54,7 +54,7 @@ public sealed class ForgedCommandTests
         },
         ["a watched key without a version"] = Exec with { Keys = ["a"] },
         ["a task of the primary"] = new ResumeTask(TaskKind.DropTree, "1"),
-        ["an extension without an id"] = new ExtendAckDeadline(null!),
+        ["an extension without an id"] = new ExtendAckDeadline(null!, TimeSpan.Zero),
         ["an ack without an id"] = new AckPop(null!),
         ["a flush of system keys"] = new DeleteKeys([SystemKeys.PagesOf("1")]),
         ["no immediate reply"] = new ImmediateReply(null!),
@@ -87,7 +87,7 @@ public sealed class ForgedCommandTests
             Exec,
             new DeleteKeys(["a"]),
             new AckPop("0/a"),
-            new ExtendAckDeadline("0/a"),
+            new ExtendAckDeadline("0/a", TimeSpan.Zero),
             UnackedPops.RequeueNow("0/a"),
         ];
         foreach (Command write in writes)

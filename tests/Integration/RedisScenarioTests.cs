@@ -102,7 +102,7 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
 
         // A gateway sends these only if a job is long, or a client is lost before it has its reply.
         var requeue = new CommandRequest([
-            [new ExtendAckDeadline("unknown"), UnackedPops.RequeueNow("unknown")],
+            [new ExtendAckDeadline("unknown", TimeSpan.Zero), UnackedPops.RequeueNow("unknown")],
         ]);
         WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
         Assert.Equal(WriteOutcome.Done, requeued.Outcome);

@@ -269,6 +269,18 @@ public sealed class BatchTests : IDisposable
         Assert.True(_entries[pop].IsTombstone);
     }
 
+    // Each write of a sorted set can defer its cleaning anew.
+    [Fact]
+    public void A_task_of_a_tree_runs_although_it_was_deferred_again_after_the_search()
+    {
+        string key = AddTask(TaskKind.DropTree, "1", []);
+        Command[] step = [ResumeOf(key) with { DueThrough = _time.GetUtcNow().AddSeconds(-1) }];
+
+        Evaluate(new CommandRequest([step]));
+
+        Assert.True(_entries[key].IsTombstone);
+    }
+
     [Fact]
     public void A_record_keeps_all_replies()
     {

@@ -2,6 +2,7 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
+using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -91,7 +92,7 @@ public sealed class DeferredTaskTests
         for (int i = 0; i < Damaged; i++)
         {
             await server.Node.WriteAsync(
-                new Write(UnackedPops.KeyOf($"0/{i}"), [0x80], TimeToLive: DeferredTask.VisibilityTimeout)
+                new Write(UnackedPops.KeyOf($"0/{i}"), [0x80], TimeToLive: TimeSpan.FromSeconds(10))
             );
         }
 
@@ -130,6 +131,48 @@ public sealed class DeferredTaskTests
                 .Range(0, limit)
                 .Select(i => new Entry($"{prefix}{i}", [], Format: default, Version: default, now));
             return new ValueTask<IReadOnlyList<EntryHeader>>([.. dueTasks.Select(EntryHeader.Of)]);
+        }
+    }
+
+    [Fact]
+    public async Task A_pop_that_is_extended_while_its_requeue_waits_stays_unacked()
+    {
+        var isFound = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var isExtended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var searchesAgain = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _time, disk: store =>
+            Spy.On(store, OnCall)
+        );
+        await LoseJobAsync(server, "jobs");
+        await _time.AdvanceUntilAsync(() => Task.FromResult(isFound.Task.IsCompleted));
+
+        Command[] extension = [new ExtendAckDeadline("0/jobs", TimeSpan.FromHours(1))];
+        await server.Node.WriteAsync(new CommandRequest([extension]));
+        isExtended.SetResult();
+
+        await _time.AdvanceUntilAsync(() => Task.FromResult(searchesAgain.Task.IsCompleted));
+        Assert.Equal(["0/jobs"], await server.UnackedPopsAsync());
+
+        object? OnCall(object?[] arguments, object? result) =>
+            arguments is [DateTimeOffset, int, TaskKind.RequeuePop]
+                ? HoldAsync((ValueTask<IReadOnlyList<EntryHeader>>)result!)
+                : result;
+
+        // Holds back the first search that finds the pop.
+        async ValueTask<IReadOnlyList<EntryHeader>> HoldAsync(ValueTask<IReadOnlyList<EntryHeader>> search)
+        {
+            IReadOnlyList<EntryHeader> due = await search;
+            if (isExtended.Task.IsCompleted)
+            {
+                searchesAgain.TrySetResult();
+            }
+            else if (due.Count > 0)
+            {
+                isFound.SetResult();
+                await isExtended.Task;
+            }
+
+            return due;
         }
     }
 

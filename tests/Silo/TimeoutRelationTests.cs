@@ -5,7 +5,6 @@ using Diststore.Client;
 using Diststore.Cluster.Gateways;
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Replication;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
@@ -51,9 +50,13 @@ public sealed class TimeoutRelationTests
         AssertShorter((TimeSpan)maxAge.GetValue(null)!, margin);
     }
 
-    [Fact]
-    public void A_pop_is_extended_before_its_elements_return() =>
-        AssertShorter(WaitTimes.PopExtension, DeferredTask.VisibilityTimeout);
+    [Theory]
+    [MemberData(nameof(EndsOf), "Redis:FailoverTimeout")]
+    public void A_pop_is_extended_before_its_elements_return(string setting)
+    {
+        var times = new WaitTimes(Read(setting).Redis.FailoverTimeout.Value, MaxCommandTime: default);
+        AssertShorter(times.PopExtension + times.FailoverTimeout, times.VisibilityTimeout);
+    }
 
     [Fact]
     public void An_idle_node_answers_a_poll_before_it_counts_as_silent() =>

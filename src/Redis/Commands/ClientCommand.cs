@@ -15,7 +15,10 @@ namespace Diststore.Redis.Commands;
 /// The unique id of this attempt (one evaluation of a blocking command); null if the command must not block.
 /// </param>
 /// <param name="HasWaited">True if an earlier attempt has found nothing.</param>
-/// <param name="SkipsAck">True if a blocking pop leaves no unacked pop, so that its elements never return.</param>
+/// <param name="VisibilityTimeout">
+/// The time in which the process must acknowledge or extend a blocking pop. If it is null, the pop leaves no unacked
+/// pop, so its elements never return.
+/// </param>
 [GenerateSerializer, Immutable, Alias("redis.command")]
 internal sealed record ClientCommand(
     [property: Id(0)] byte[][] Arguments,
@@ -27,7 +30,7 @@ internal sealed record ClientCommand(
     [property: Id(7)] LogPosition[]? Versions = null,
     [property: Id(8)] string? AttemptId = null,
     [property: Id(9)] bool HasWaited = false,
-    [property: Id(10)] bool SkipsAck = false
+    [property: Id(11)] TimeSpan? VisibilityTimeout = null
 ) : Command
 {
     public override string[] AllKeys =>

@@ -47,7 +47,8 @@ internal sealed record AckPop([property: Id(0)] string Id) : Command
 
 /// <summary>Postpones the requeue of one of the <see cref="UnackedPops"/>, which its process still holds.</summary>
 [GenerateSerializer, Immutable, Alias("redis.extendpop")]
-internal sealed record ExtendAckDeadline([property: Id(0)] string Id) : Command;
+internal sealed record ExtendAckDeadline([property: Id(0)] string Id, [property: Id(1)] TimeSpan VisibilityTimeout)
+    : Command;
 
 /// <summary>
 /// Deletes the next <see cref="UnackedPops"/> whose ids and keys have these prefixes. The reply is

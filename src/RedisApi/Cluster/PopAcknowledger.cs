@@ -62,17 +62,19 @@ internal sealed class PopAcknowledger
 
     /// <summary>
     /// Acknowledges a pop if its client takes over the elements, and otherwise requeues it. Until that is known, keeps
-    /// the primary from requeueing it.
+    /// the primary from requeueing it. <paramref name="age"/> is the time since the pop's attempt began, because the
+    /// deadline runs while the reply is under way.
     /// </summary>
-    public async Task AckOrRequeueAsync(string id, Task<bool> isDelivered)
+    public async Task AckOrRequeueAsync(string id, Task<bool> isDelivered, TimeSpan age)
     {
+        WaitTimes times = _cluster.Times;
         Interlocked.Increment(ref _undecided);
-        await isDelivered.WaitAsync(WaitTimes.PopExtension, _cluster.Time).IgnoreFailure();
+        await isDelivered.WaitAsync(times.PopExtension - age.AtMost(times.PopExtension), _cluster.Time).IgnoreFailure();
         while (!isDelivered.IsCompleted)
         {
-            _extensions.Enqueue(new ExtendAckDeadline(id));
+            _extensions.Enqueue(new ExtendAckDeadline(id, times.VisibilityTimeout));
             Task extending = _sendingExtensions.NextAsync();
-            await isDelivered.WaitAsync(WaitTimes.PopExtension, _cluster.Time).IgnoreFailure();
+            await isDelivered.WaitAsync(times.PopExtension, _cluster.Time).IgnoreFailure();
             await extending;
         }
 

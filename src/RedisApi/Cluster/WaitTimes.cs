@@ -67,7 +67,13 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     public static readonly TimeSpan PopCheckPeriod = TimeSpan.FromMilliseconds(25);
 
     /// <summary>The deadline of a pop whose ack is pending is postponed this often.</summary>
-    public static readonly TimeSpan PopExtension = DeferredTask.VisibilityTimeout / 2;
+    public TimeSpan PopExtension => FailoverTimeout / 3;
+
+    /// <summary>
+    /// The time in which this process must acknowledge a pop, or extend its deadline. Both the pop's reply and the
+    /// extension may wait for the failover timeout.
+    /// </summary>
+    public TimeSpan VisibilityTimeout => 2 * FailoverTimeout;
 
     /// <summary>
     /// The longest wait of a command for any reason. It outlasts a large command and the pause after it.

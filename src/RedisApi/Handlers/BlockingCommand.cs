@@ -30,6 +30,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     private CommandResult? _result; // null until an attempt has found something
     private Failure? _failure; // of the last attempt, or of the wait
     private string? _popId; // of the attempt that has, or may have, left an unacked pop
+    private long _attemptAt; // when the last attempt began
 
     private RedisServices Services => session.Services;
 
@@ -57,7 +58,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
                 _result is null || isSilent
                     ? Task.FromResult(_result is not null)
                     : session.Client.ConfirmRepliesAsync();
-            session.LastPopAck = Services.Pops.AckOrRequeueAsync(_popId, isDelivered);
+            session.LastPopAck = Services.Pops.AckOrRequeueAsync(_popId, isDelivered, Time.GetElapsedTime(_attemptAt));
         }
 
         if (_result is { } result)
@@ -125,7 +126,9 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
     private async Task<ClientCommand> AttemptAsync(ClientCommand command)
     {
         string id = Services.Pops.NewId(session.Settings.Database);
-        PipelineOutcome outcome = await SendAsync(command with { AttemptId = id, SkipsAck = !NeedsAck });
+        _attemptAt = Time.GetTimestamp();
+        TimeSpan? timeout = NeedsAck ? Services.Cluster.Times.VisibilityTimeout : null;
+        PipelineOutcome outcome = await SendAsync(command with { AttemptId = id, VisibilityTimeout = timeout });
         _failure = outcome.Failure;
         if (outcome.Result is null)
         {

@@ -168,10 +168,14 @@ internal sealed class RedisTestServer(
         return [.. (await stored.ScanHeadersAsync(scan)).Headers.Select(header => header.Key[scan.Prefix.Length..])];
     }
 
-    /// <summary>Runs a command in database 0 as another process would, so the ports know nothing of it.</summary>
-    public async Task RunElsewhereAsync(string text, string? attemptId = null)
+    /// <summary>
+    /// Runs a command in database 0 as another process would, so the ports know nothing of it. The visibility timeout
+    /// of that process is 10 s by default.
+    /// </summary>
+    public async Task RunElsewhereAsync(string text, string? attemptId = null, TimeSpan? visibilityTimeout = null)
     {
-        Command command = TestCommands.Parse(text) with { AttemptId = attemptId };
+        TimeSpan timeout = visibilityTimeout ?? TimeSpan.FromSeconds(10);
+        Command command = TestCommands.Parse(text) with { AttemptId = attemptId, VisibilityTimeout = timeout };
         WriteResult result = await node.WriteAsync(
             new CommandRequest(
                 [

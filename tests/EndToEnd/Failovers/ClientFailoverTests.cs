@@ -26,12 +26,13 @@ public sealed class ClientFailoverTests(ITestOutputHelper output)
 
     private async Task RunAsync(params (Fault Fault, NodeRole Role)[] faults)
     {
+        string timeout = $"Redis:FailoverTimeout={JobLoad.ShortFailoverTimeout}";
         int[] ports = Ports.Free(2, [IPAddress.Any]);
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
-            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[0]}"] }
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[0]}", timeout] }
         );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
-        using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={ports[1]}");
+        using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={ports[1]}", timeout);
         await using PlainClients atGateway = await PlainClients.StartAsync(new(IPAddress.Loopback, ports[1]));
         foreach ((Fault fault, NodeRole role) in faults)
         {
@@ -43,7 +44,7 @@ public sealed class ClientFailoverTests(ITestOutputHelper output)
                 Task.WhenAll(new[] { atGateway, atOne, atOther }.Select(each => each.WaitForStepsAsync(cluster.Tails)));
 
             await WaitForStepsAsync();
-            Task requeues = JobLoad.WaitForRequeuesAsync();
+            Task requeues = JobLoad.WaitForRequeuesAsync(JobLoad.ShortFailoverTimeout);
             await cluster.FailAndRecoverAsync(victim, fault, WaitForStepsAsync);
             await requeues;
             await WaitForStepsAsync();

@@ -109,7 +109,7 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
         await _gateway.Process.WaitForExitAsync(Eventually.Timeout);
         await StartGatewayAsync();
 
-        await JobLoad.WaitForRequeuesAsync();
+        await JobLoad.WaitForRequeuesAsync(JobLoad.ShortFailoverTimeout);
         using Wire reader = await Wire.ConnectAsync(_server.Port);
         Assert.Equal("[]", await reader.AskAsync("LRANGE jobs 0 -1"));
     }
@@ -148,7 +148,8 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
     private async Task StartGatewayAsync()
     {
         _gateway?.Dispose();
-        _gateway = await _cluster.StartGatewayAsync($"Redis:Port={_server.Port}");
+        string timeout = $"Redis:FailoverTimeout={JobLoad.ShortFailoverTimeout}";
+        _gateway = await _cluster.StartGatewayAsync($"Redis:Port={_server.Port}", timeout);
     }
 
     private JobLoad NewCelery() =>

@@ -1,8 +1,8 @@
 using System.Net;
-using Diststore.Core.Model.Commands;
 using Diststore.EndToEnd.Tests.Failovers;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Redis;
+using Diststore.Server.Settings.Sections;
 using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Workloads;
@@ -20,6 +20,11 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
 
     /// <summary>Gives Sidekiq the timeout of docs/guides/job-queues.md instead of its default.</summary>
     public const string LongTimeout = "NETWORK_TIMEOUT=20";
+
+    /// <summary>A value for <c>Redis:FailoverTimeout</c> with which the jobs of a process return sooner.</summary>
+    public static readonly TimeSpan ShortFailoverTimeout = TimeSpan.FromSeconds(7);
+
+    private static readonly TimeSpan RequeueTime = TimeSpan.FromSeconds(2); // from the deadline to the next worker
 
     private readonly TempDirectory _directory = new();
     private readonly List<ChildProcess> _programs = []; // the last one is the producer
@@ -66,8 +71,10 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     }
 
     /// <summary>Waits until the primary has requeued each pop so far that lacks its ack.</summary>
+    /// <param name="failoverTimeout">That of the pop's process. Its visibility timeout is twice as long.</param>
     // A requeue that does not happen has no event.
-    public static Task WaitForRequeuesAsync() => Task.Delay(1.5 * DeferredTask.VisibilityTimeout, TimeProvider.System);
+    public static Task WaitForRequeuesAsync(TimeSpan failoverTimeout) =>
+        Task.Delay((2 * failoverTimeout) + RequeueTime, TimeProvider.System);
 
     /// <summary>Starts the workers and then the producer, and waits until a job has run.</summary>
     public async Task StartAsync(int workers = 1)
@@ -98,7 +105,7 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     /// <summary>Fails if a job is lost, has failed or has run twice. Returns the number of jobs as a text.</summary>
     public async Task<string> CheckAsync()
     {
-        await WaitForRequeuesAsync();
+        await WaitForRequeuesAsync(new RedisOptions().FailoverTimeout.Value);
         await WaitForJobsAsync();
         string[] ran = Ids("ran");
         Assert.True(ran.Length == ran.Distinct().Count(), $"a job has run twice\n{Tails()}");

@@ -28,6 +28,7 @@ public sealed class UnackedPopTests
 {
     private const int Dropped = 69; // event id of the log
 
+    private static readonly WaitTimes Times = RedisTestServer.Times;
     private static readonly TimeSpan Tick = WaitTimes.PopCheckPeriod;
     private static readonly TimeSpan RestOfAckDelay = WaitTimes.AckDelay - WaitTimes.AckDelayAtStop;
 
@@ -76,7 +77,7 @@ public sealed class UnackedPopTests
         await server.RunElsewhereAsync(pop, attemptId: "0/a");
         await subscriber.AskAsync("SUBSCRIBE __keyspace@0__:a");
 
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false), age: default);
 
         Assert.Equal($"[message __keyspace@0__:a {expected}]", await subscriber.ReadAsync());
     }
@@ -102,8 +103,8 @@ public sealed class UnackedPopTests
         await server.RunElsewhereAsync("BLPOP a 0", attemptId: "0/a");
         await server.RunElsewhereAsync("BLPOP a 0", attemptId: "0/b");
 
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(true));
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/b", isDelivered: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(true), age: default);
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/b", isDelivered: Task.FromResult(false), age: default);
 
         Assert.Equal(1, requeued);
     }
@@ -117,7 +118,7 @@ public sealed class UnackedPopTests
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 2", attemptId: "0/a");
         await client.AskAsync("ZADD z 7 a");
 
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false), age: default);
 
         Assert.Equal("[b 2 a 7]", await client.AskAsync("ZRANGE z 0 -1 WITHSCORES"));
         Assert.Contains("z has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
@@ -135,7 +136,7 @@ public sealed class UnackedPopTests
         await server.RunElsewhereAsync("BZMPOP 0 1 z MIN COUNT 1000000", attemptId: "0/a");
         Assert.Equal($":{count - expected}", await client.AskAsync("ZCARD z"));
 
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false), age: default);
         Assert.Equal($":{count}", await client.AskAsync("ZCARD z"));
     }
 
@@ -147,14 +148,14 @@ public sealed class UnackedPopTests
         var time = new TestTime();
         await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: time);
         await server.RunElsewhereAsync($"RPUSH k {new string('x', bytes)}");
-        await server.RunElsewhereAsync("BLPOP k 0", attemptId: "0/a");
+        await server.RunElsewhereAsync("BLPOP k 0", attemptId: "0/a", Times.VisibilityTimeout);
         var scan = new HeaderScan(UnackedPops.KeyOf(""), After: null, ListQuery.MaxLimit, int.MaxValue);
         HashSet<LogPosition> versions = [];
 
-        for (TimeSpan waited = TimeSpan.Zero; waited < WaitTimes.AckDelay; waited += WaitTimes.PopExtension)
+        for (TimeSpan waited = TimeSpan.Zero; waited < WaitTimes.AckDelay; waited += Times.PopExtension)
         {
-            time.Advance(WaitTimes.PopExtension);
-            Command[] extension = [new ExtendAckDeadline("0/a")];
+            time.Advance(Times.PopExtension);
+            Command[] extension = [new ExtendAckDeadline("0/a", Times.VisibilityTimeout)];
             await server.Node.WriteAsync(new CommandRequest([extension]));
             versions.Add(Assert.Single((await server.Stored.ScanHeadersAsync(scan)).Headers).Version);
         }
@@ -284,6 +285,78 @@ public sealed class UnackedPopTests
             time.FireAll(WaitTimes.RetryPause);
             return acks.IsCompleted;
         });
+    }
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(15)]
+    [InlineData(30)]
+    public async Task A_job_returns_only_after_its_extension_could_wait_for_the_failover_timeout(int seconds)
+    {
+        var time = new TestTime();
+        var nodeTime = new TestTime();
+        WaitTimes times = Times with { FailoverTimeout = TimeSpan.FromSeconds(seconds) };
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            options => options.Redis.FailoverTimeout = new(times.FailoverTimeout),
+            portTime: time,
+            nodeTime: nodeTime
+        );
+        using Wire worker = await server.ConnectAsync();
+        await worker.SendAsync("RPUSH k a", "BLPOP k 0");
+        long popAt = nodeTime.GetTimestamp();
+
+        // The clock of the ports stands still, so no extension arrives.
+        await nodeTime.AdvanceUntilAsync(async () => await server.KeysAsync() is ["k"]);
+
+        TimeSpan returnedAfter = nodeTime.GetElapsedTime(popAt);
+        worker.Dispose();
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.InRange(returnedAfter, times.PopExtension + times.FailoverTimeout, TimeSpan.MaxValue);
+    }
+
+    [Fact]
+    public async Task A_pop_whose_reply_was_late_is_extended_at_once()
+    {
+        var time = new TestTime();
+        var writes = new ObservedWrites();
+        await using RedisTestServer server = await StartForWorkersAsync(time, writes);
+        using Wire worker = await server.ConnectAsync();
+        await worker.AskAsync("RPUSH k a");
+        Task<string> pop = worker.AskAsync("BLPOP k waits 0");
+        await Eventually.TrueAsync(() => writes.HasWaitingWrite);
+
+        time.Advance(Times.PopExtension);
+        writes.MayEnd.SetResult();
+
+        Assert.Equal("[k a]", await pop);
+        await Eventually.TrueAsync(() =>
+        {
+            time.FireAll(Tick);
+            return writes.Extensions > 0;
+        });
+        worker.Dispose();
+        await WaitUntilPopsResolvedAsync(server, time);
+    }
+
+    [Fact]
+    public async Task A_long_wait_for_a_job_causes_no_extension()
+    {
+        var time = new TestTime();
+        var writes = new ObservedWrites();
+        await using RedisTestServer server = await StartForWorkersAsync(time, writes);
+        using Wire worker = await server.ConnectAsync();
+        using Wire producer = await server.ConnectAsync();
+        Task<string> pop = worker.AskAsync("BLPOP k 0");
+        await Eventually.TrueAsync(() => server.RedisServices.Waiters.Count > 0);
+
+        Idle(time, 2 * Times.PopExtension);
+        await producer.AskAsync("RPUSH k a");
+
+        Assert.Equal("[k a]", await pop);
+        await WaitUntilHeldAsync(time);
+        worker.Dispose();
+        await WaitUntilPopsResolvedAsync(server, time);
+        Assert.Equal(0, writes.Extensions);
     }
 
     [Fact]
@@ -714,7 +787,7 @@ public sealed class UnackedPopTests
 
         // This pop is the last to become due. Its return shows that the primary has passed all others.
         await producer.AskAsync("RPUSH marker a");
-        await server.RunElsewhereAsync("BLPOP marker 0", attemptId: "0/marker");
+        await server.RunElsewhereAsync("BLPOP marker 0", attemptId: "0/marker", Times.VisibilityTimeout);
 
         _nodeTime.Advance(TimeSpan.FromSeconds(5));
         time.AdvanceSeconds(5);
@@ -724,7 +797,7 @@ public sealed class UnackedPopTests
             time.FireAll(WaitTimes.RetryPause); // on a busy machine, the node can time out
             return writes.Extensions >= Jobs;
         });
-        _nodeTime.Advance(TimeSpan.FromSeconds(7));
+        _nodeTime.Advance(Times.VisibilityTimeout);
         time.Advance(TimeSpan.FromSeconds(7));
         await Eventually.TrueAsync(async () =>
         {

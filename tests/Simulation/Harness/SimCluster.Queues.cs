@@ -1,5 +1,5 @@
+using Diststore.Cluster.Replication.Primary.Cleanup;
 using Diststore.Core.Model;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.Simulation.Workloads;
 
@@ -40,7 +40,7 @@ internal sealed partial class SimCluster
     private void CheckQueues()
     {
         AwaitTasks();
-        RunFor(DeferredTask.VisibilityTimeout); // no jump of the clock shortens this
+        RunFor(RequeueClock.LastPart); // no jump of the clock shortens this
         QueueClients.Check();
         foreach (SimNode master in Masters)
         {

@@ -6,11 +6,7 @@ namespace Diststore.Core.Model.Commands;
 /// <param name="Kind">The kind of the work.</param>
 /// <param name="Id">A name that is unique within the kind.</param>
 /// <param name="State">The rest of the work, in a format of the <see cref="ICommandEngine"/>.</param>
-public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State)
-{
-    /// <summary>The time in which a node or gateway must acknowledge a pop, or extend its deadline.</summary>
-    public static TimeSpan VisibilityTimeout { get; } = TimeSpan.FromSeconds(10);
-}
+public sealed record DeferredTask(TaskKind Kind, string Id, byte[] State);
 
 /// <summary>
 /// The kinds of deferred tasks. The store has an index for each, so a backlog of one kind delays no other.
@@ -36,5 +32,12 @@ public enum TaskKind : byte
 }
 
 /// <summary>Does the next step of a deferred task now, if the task exists. The reply is empty.</summary>
+/// <param name="Kind">The kind of the task.</param>
+/// <param name="Id">Its id.</param>
+/// <param name="DueThrough">If the task is due later than this time, nothing is done. Null for no such check.</param>
 [GenerateSerializer, Immutable, Alias("diststore.resumetask")]
-public sealed record ResumeTask([property: Id(0)] TaskKind Kind, [property: Id(1)] string Id) : Command;
+public sealed record ResumeTask(
+    [property: Id(0)] TaskKind Kind,
+    [property: Id(1)] string Id,
+    [property: Id(2)] DateTimeOffset? DueThrough = null
+) : Command;

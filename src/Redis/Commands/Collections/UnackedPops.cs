@@ -19,9 +19,9 @@ internal static class UnackedPops
 
     private const int MaxPopsPerFlushStep = 4096;
 
-    // An extension rewrites the elements. So a larger pop gets a long extension, which outlasts a usual ack delay.
+    // An extension rewrites the elements. So a larger pop gets a usual ack delay in addition to its timeout.
     private const int MaxSmallPopBytes = 16 << 10;
-    private static readonly TimeSpan LargePopExtension = TimeSpan.FromSeconds(70);
+    private static readonly TimeSpan LargePopExtension = TimeSpan.FromSeconds(60);
 
     /// <summary>Returns the id prefix of a database's unacked pops.</summary>
     public static string IdPrefixOf(int database) => $"{database}/";
@@ -35,7 +35,7 @@ internal static class UnackedPops
     /// </summary>
     public static long Add(CommandContext context, string key, Collection collection, Side side, long count)
     {
-        if (context.Command is not { AttemptId: { } id, SkipsAck: false })
+        if (context.Command is not { AttemptId: { } id, VisibilityTimeout: { } timeout })
         {
             return count;
         }
@@ -60,17 +60,17 @@ internal static class UnackedPops
             taken++;
         }
 
-        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), DeferredTask.VisibilityTimeout);
+        context.Keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state.Finish()), timeout);
         return taken;
     }
 
     /// <summary>Evaluates an <see cref="ExtendAckDeadline"/>.</summary>
-    public static void Extend(KeySpace keys, string id)
+    public static void Extend(KeySpace keys, string id, TimeSpan timeout)
     {
-        bool hasTimeLeft = keys.Find(KeyOf(id))?.ExpiresAt > keys.Now + DeferredTask.VisibilityTimeout;
+        bool hasTimeLeft = keys.Find(KeyOf(id))?.ExpiresAt > keys.Now + timeout;
         if (!hasTimeLeft && keys.ValueOf(KeyOf(id)) is { } state)
         {
-            TimeSpan delay = state.Length > MaxSmallPopBytes ? LargePopExtension : DeferredTask.VisibilityTimeout;
+            TimeSpan delay = state.Length > MaxSmallPopBytes ? timeout + LargePopExtension : timeout;
             keys.Defer(new DeferredTask(TaskKind.RequeuePop, id, state), delay);
         }
     }

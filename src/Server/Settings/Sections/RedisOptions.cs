@@ -46,6 +46,7 @@ public sealed record RedisOptions
 
     /// <summary>
     /// The time for which commands wait if no primary answers. Afterwards they fail at once, until a primary is back.
+    /// If this process dies, the elements of its blocking pops return after twice this time.
     /// </summary>
     [Range(typeof(Duration), "00:00:03", "00:00:30")]
     public Duration FailoverTimeout { get; set; } = new(TimeSpan.FromSeconds(15));

@@ -172,7 +172,7 @@ public sealed class KeyEventTests
         using Wire subscriber = await SubscribeAsync(server);
 
         await server.RunElsewhereAsync("BRPOP jobs 0", attemptId: "0/lost");
-        await server.RedisServices.Pops.AckOrRequeueAsync("0/lost", isDelivered: Task.FromResult(false));
+        await server.RedisServices.Pops.AckOrRequeueAsync("0/lost", isDelivered: Task.FromResult(false), age: default);
 
         Assert.Equal(["0 jobs rpop", "0 jobs rpush"], await TakeEventsAsync(client, subscriber));
     }

@@ -86,7 +86,7 @@ internal sealed class DeferredTaskRunner(
     private async ValueTask<WriteRequest?> NextStepsAsync(TaskKind kind, DateTimeOffset dueThrough)
     {
         IReadOnlyList<EntryHeader> due = await context.Store.ReadExpiredAsync(dueThrough, MaxTasksPerRequest, kind);
-        Command[] steps = [.. due.Select(task => new ResumeTask(kind, SystemKeys.TaskIdOf(task.Key)))];
+        Command[] steps = [.. due.Select(task => new ResumeTask(kind, SystemKeys.TaskIdOf(task.Key), dueThrough))];
         return steps is [] ? null : new CommandRequest([steps], ExpectedCost: ExpectedCost);
     }
 }

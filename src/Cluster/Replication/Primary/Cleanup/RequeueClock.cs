@@ -1,13 +1,12 @@
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
 
 namespace Diststore.Cluster.Replication.Primary.Cleanup;
 
 /// <summary>
-/// Decides which unacked pops are due. Their deadlines count only the time in which this primary accepts writes,
-/// because only then can a process acknowledge a pop. Node scheduler only.
+/// Decides which unacked pops are due. The last part of each deadline counts only the time in which this primary
+/// accepts writes, because only then can a process acknowledge a pop. Node scheduler only.
 /// </summary>
 internal sealed class RequeueClock(
     NodeContext context,
@@ -15,6 +14,9 @@ internal sealed class RequeueClock(
     Func<PrimaryProblems> getProblems
 )
 {
+    /// <summary>The length of that last part.</summary>
+    public static readonly TimeSpan LastPart = TimeSpan.FromSeconds(10);
+
     private const PrimaryProblems LimitsOfSomeWrites =
         PrimaryProblems.QuotaReached | PrimaryProblems.DiskLow | PrimaryProblems.IdempotencyFull;
 
@@ -48,12 +50,9 @@ internal sealed class RequeueClock(
             _checkpoints.Enqueue((_acceptingTime, now));
         }
 
-        while (
-            _checkpoints.TryPeek(out var oldest)
-            && _acceptingTime - oldest.AcceptingTime >= DeferredTask.VisibilityTimeout
-        )
+        while (_checkpoints.TryPeek(out var oldest) && _acceptingTime - oldest.AcceptingTime >= LastPart)
         {
-            _dueThrough = _checkpoints.Dequeue().Now + DeferredTask.VisibilityTimeout;
+            _dueThrough = _checkpoints.Dequeue().Now + LastPart;
         }
 
         return _dueThrough > now ? now : _dueThrough;

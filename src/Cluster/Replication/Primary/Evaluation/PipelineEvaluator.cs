@@ -204,7 +204,10 @@ internal sealed class PipelineEvaluator(
         // values.
         keys.MaxValueBytes = int.MaxValue;
         string key = SystemKeys.OfTask(command.Kind, command.Id);
-        if (keys.StateOf(key, needsValue: true).Value is not { } state)
+
+        // A pop may have been extended while its requeue waited. Other tasks go on, or steady writes could starve them.
+        bool isExtended = command.Kind == TaskKind.RequeuePop && keys.Find(key)?.ExpiresAt > command.DueThrough;
+        if (isExtended || keys.StateOf(key, needsValue: true).Value is not { } state)
         {
             return new CommandResult(CommandStatus.Ok, Reply: []);
         }
