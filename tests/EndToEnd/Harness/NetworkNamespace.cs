@@ -147,13 +147,14 @@ internal sealed partial class NetworkNamespace : IDisposable
     /// <summary>Drops all packets from another machine.</summary>
     public void DropFrom(NetworkNamespace other) => Filter("-A", "INPUT", "-s", $"{other.Address}", "-j", "DROP");
 
-    /// <summary>Rejects the connections to and from another machine at some ports, also the open ones.</summary>
+    /// <summary>
+    /// Rejects the packets to another machine, if one of their TCP ports is listed. Programs inside get a reset at once,
+    /// and the other machine notices only silence.
+    /// </summary>
     public void Reject(NetworkNamespace other, params int[] ports)
     {
-        string match = $"-p tcp -m multiport --ports {string.Join(',', ports)} ! --tcp-flags RST RST";
-        const string Action = "-j REJECT --reject-with tcp-reset";
-        Filter($"-A INPUT -s {other.Address} {match} {Action}".Split(' '));
-        Filter($"-A OUTPUT -d {other.Address} {match} {Action}".Split(' '));
+        string match = $"-d {other.Address} -p tcp -m multiport --ports {string.Join(',', ports)}";
+        Filter($"-A OUTPUT {match} -j REJECT --reject-with tcp-reset".Split(' '));
     }
 
     /// <summary>Drops all packets of the open connections to some ports. New connections work.</summary>
