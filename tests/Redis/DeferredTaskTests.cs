@@ -155,11 +155,11 @@ public sealed class DeferredTaskTests
 
         object? OnCall(object?[] arguments, object? result) =>
             arguments is [DateTimeOffset, int, TaskKind.RequeuePop]
-                ? HoldAsync((ValueTask<IReadOnlyList<EntryHeader>>)result!)
+                ? new ValueTask<IReadOnlyList<EntryHeader>>(HoldAsync((ValueTask<IReadOnlyList<EntryHeader>>)result!))
                 : result;
 
         // Holds back the first search that finds the pop.
-        async ValueTask<IReadOnlyList<EntryHeader>> HoldAsync(ValueTask<IReadOnlyList<EntryHeader>> search)
+        async Task<IReadOnlyList<EntryHeader>> HoldAsync(ValueTask<IReadOnlyList<EntryHeader>> search)
         {
             IReadOnlyList<EntryHeader> due = await search;
             if (isExtended.Task.IsCompleted)
