@@ -34,7 +34,8 @@ internal sealed class SharedFetches(LocalCache? cache, string name, TimeSpan sta
     public async Task<ReadResult[]> ReadFirstAsync(
         string[] keys,
         ReadOptions options,
-        Func<string[], Task<ReadResult[]>> fetch
+        Func<string[], Task<ReadResult[]>> fetch,
+        bool isRepeat = false
     )
     {
         if (cache is null || options.IsStrong)
@@ -42,9 +43,11 @@ internal sealed class SharedFetches(LocalCache? cache, string name, TimeSpan sta
             return await fetch(keys);
         }
 
+        // Each session has a minimum sequence of its own.
+        ReadOptions kind = options with { MinSequence = Math.Sign(options.MinSequence) };
         await Task.WhenAll(keys.Select(cache.RefreshQueue.JoinAsync));
         ReadResult?[] earlier = await Task.WhenAll(
-            keys.Select(key => _running.GetValueOrDefault((key, options)) ?? Task.FromResult<ReadResult?>(null))
+            keys.Select(key => _running.GetValueOrDefault((key, kind)) ?? Task.FromResult<ReadResult?>(null))
         );
 
         // In an outage, a second fetch would double the time until the client gets its error.
@@ -54,6 +57,7 @@ internal sealed class SharedFetches(LocalCache? cache, string name, TimeSpan sta
         }
 
         OrderedDictionary<string, TaskCompletionSource<ReadResult?>> own = [];
+        HashSet<string> joined = [];
         Task<ReadResult?>[] reads = Array.ConvertAll(keys, FindOrJoin);
         ReadResult[] fetched = [];
         try
@@ -67,14 +71,19 @@ internal sealed class SharedFetches(LocalCache? cache, string name, TimeSpan sta
         {
             foreach ((int index, string key) in own.Keys.Index())
             {
-                _running.TryRemove((key, options), out _);
+                _running.TryRemove((key, kind), out _);
                 own[key].SetResult(index < fetched.Length ? fetched[index] : null);
             }
         }
 
         ReadResult?[] results = await Task.WhenAll(reads);
-        ReadResult[] first = [.. results.TakeWhile(static result => result is not null).Cast<ReadResult>()];
-        return first.Length > 0 ? first : await fetch(keys);
+        ReadResult[] first = [.. results.TakeWhile(IsUsable).Cast<ReadResult>()];
+        if (first.Length > 0)
+        {
+            return first;
+        }
+
+        return await (isRepeat ? fetch(keys) : ReadFirstAsync(keys, options, fetch, isRepeat: true));
 
         Task<ReadResult?> FindOrJoin(string key)
         {
@@ -84,13 +93,23 @@ internal sealed class SharedFetches(LocalCache? cache, string name, TimeSpan sta
             }
 
             var source = new TaskCompletionSource<ReadResult?>();
-            Task<ReadResult?> read = _running.GetOrAdd((key, options), source.Task);
+            Task<ReadResult?> read = _running.GetOrAdd((key, kind), source.Task);
             if (read == source.Task)
             {
                 own.Add(key, source);
             }
+            else
+            {
+                joined.Add(key);
+            }
 
             return read;
+        }
+
+        bool IsUsable(ReadResult? result, int index)
+        {
+            long sequence = result?.Origin?.CompleteThrough.Sequence ?? 0;
+            return result is not null && (sequence >= options.MinSequence || !joined.Contains(keys[index]));
         }
     }
 }

@@ -77,6 +77,24 @@ public sealed class SharedFetchesTests
     }
 
     [Fact]
+    public void Sessions_share_a_fetch_that_has_reached_their_sequence()
+    {
+        Task<ReadResult[]>[] sessions =
+        [
+            .. Enumerable.Range(1, 12).Select(number => Read("hot", new(MinSequence: number))),
+        ];
+        Task<ReadResult[]> ahead = Read("hot", new ReadOptions(MinSequence: 13));
+        _cache.OnChanged(new ChangedKey("hot", Point(13))); // so that no reply is cached
+
+        Reply(call: 0, sequence: 7);
+        Reply(call: 1, sequence: 7);
+
+        Assert.All(sessions, static read => Assert.Single(ResultsOf(read)));
+        Assert.False(ahead.IsCompleted);
+        Assert.Equal(3, _calls.Count);
+    }
+
+    [Fact]
     public void Strong_reads_and_reads_with_other_options_wait_for_no_fetch()
     {
         Read("hot", new ReadOptions(MinSequence: long.MaxValue));
