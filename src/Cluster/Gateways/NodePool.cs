@@ -108,8 +108,12 @@ internal sealed partial class NodePool<TNode>(
     /// <summary>True if no node answers.</summary>
     public bool IsIsolated => FindBestResponder() is null;
 
-    // If true, a node that takes itself for the whole cluster may be a machine that was set up anew.
-    private bool ExpectsSeveralNodes => transport.JoinCount > 1 || _members.Count > 1;
+    // If true, a node that takes itself for the whole cluster may be a machine that was set up anew. One name can
+    // have an IPv4 and an IPv6 address of the same machine, and only the latter begins with a bracket.
+    private bool ExpectsSeveralNodes =>
+        transport.JoinCount > 1
+        || _members.Count > 1
+        || _joinEndpoints.CountBy(static endpoint => endpoint.StartsWith('[')).Any(static family => family.Value > 1);
 
     private string NotConnectedReason =>
         _hasFoundCluster ? "no node of the cluster answers" : "the gateway has not yet found the cluster";
@@ -355,8 +359,8 @@ internal sealed partial class NodePool<TNode>(
         if (list.IsStandalone && ExpectsSeveralNodes)
         {
             throw new IOException(
-                "it is ignored, because it runs without Cluster:Join. Give it that setting, or restart the gateway "
-                    + "with only its address"
+                "that node is a separate store, because it was started without Cluster:Join. Let it join the cluster, "
+                    + "or remove it from this gateway's list. To use it alone, restart the gateway with only its address"
             );
         }
 

@@ -52,7 +52,10 @@ internal sealed class SimGateway(
 
     public string JoinDescription => string.Join(',', Join);
 
-    public int JoinCount => Join.Length;
+    /// <summary>True if <see cref="Join"/> has the addresses of one name.</summary>
+    public bool JoinsOneName { get; set; }
+
+    public int JoinCount => JoinsOneName ? 1 : Join.Length;
 
     /// <summary>Starts the process.</summary>
     public void Start()

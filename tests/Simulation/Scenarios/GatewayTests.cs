@@ -237,7 +237,7 @@ public sealed class GatewayTests
 
         Assert.Equal(WriteOutcome.Unavailable, Await(CreateAsync(hasKey: false)).Outcome);
         Assert.NotNull(Gateway.Pool.NotReadyReason);
-        Assert.Single(_log, static line => line.Contains("runs without Cluster:Join", StringComparison.Ordinal));
+        Assert.Single(_log, static line => line.Contains("is a separate store", StringComparison.Ordinal));
         _cluster.Network.HealLinks();
         _cluster.RunFor(5 * Second);
         Assert.Equal(Primary.Name, Await(CreateAsync()).Node);
@@ -260,14 +260,21 @@ public sealed class GatewayTests
     }
 
     [Theory]
-    [InlineData(1, WriteOutcome.Created)]
-    [InlineData(2, WriteOutcome.Unavailable)]
-    public void A_standalone_node_serves_a_gateway_with_one_address_and_can_grow(int addresses, WriteOutcome whileAlone)
+    [InlineData(null, true, WriteOutcome.Created)]
+    [InlineData("[::1]:30000", true, WriteOutcome.Created)]
+    [InlineData("not yet installed", true, WriteOutcome.Unavailable)]
+    [InlineData("not yet installed", false, WriteOutcome.Unavailable)]
+    public void A_standalone_node_serves_a_gateway_with_one_address_and_can_grow(
+        string? second,
+        bool isOneName,
+        WriteOutcome whileAlone
+    )
     {
         Start();
         SimNode lone = Primary;
         ReportAlone(lone, isStandalone: true);
-        Gateway.Join = addresses == 1 ? [lone.Endpoint] : [lone.Endpoint, "not yet installed"];
+        Gateway.Join = second is null ? [lone.Endpoint] : [lone.Endpoint, second];
+        Gateway.JoinsOneName = isOneName;
         Gateway.Restart();
         _cluster.RunFor(5 * Second);
         Assert.Equal(whileAlone, Await(CreateAsync(hasKey: false)).Outcome);
