@@ -117,6 +117,25 @@ public sealed class DeathVotesTests
         Assert.Equal(removed, string.Concat(rows.Select(static row => row.Name)));
     }
 
+    [Theory]
+    [InlineData("e+ m w", "w", "w")]
+    [InlineData("e+ m f w", "fw", "")]
+    [InlineData("e+ m w", "mw", "")]
+    [InlineData("x+ m w", "w", "")]
+    public void An_eligible_node_may_remove_cache_only_nodes_if_the_cluster_lacks_a_second_master(
+        string silos,
+        string missing,
+        string removed
+    )
+    {
+        MembershipDocument table = TableOf(silos) with { MasterNames = ["m", null, null] };
+        string[] overdue = [.. missing.Select(SiloOf)];
+
+        MembershipRow[] rows = DeathVotes.FindObstacles(table, table.Rows[0].Silo, overdue, overdue);
+
+        Assert.Equal(removed, string.Concat(rows.Select(static row => row.Name)));
+    }
+
     private static MembershipDocument TableOf(string silos, string votesOfFirst = "")
     {
         string[] words = silos.Split(' ');

@@ -41,6 +41,8 @@ internal static class LogLevels
             .AddFilter("Orleans.Runtime.MembershipService.SiloHealthMonitor", LogLevel.Error)
             // Logs a stack trace for each refresh without the voters. MembershipTableRepair logs the outage once.
             .AddFilter("Orleans.Runtime.MembershipService.MembershipTableManager", LogLevel.Critical)
+            // Logs a stack trace for each probe that a joining silo misses. JoinObstacles names the silent node once.
+            .AddFilter("Orleans.Runtime.MembershipService.MembershipAgent", LogLevel.Critical)
             // Logs each late timer after a pause of the process. LocalSiloHealthMonitor reports the pause.
             .AddFilter("Orleans.Runtime.AsyncTimer", LogLevel.Error)
             // At each start, reports a false stall that equals the machine's uptime. LocalSiloHealthMonitor reports

@@ -116,7 +116,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             _fault.Report(RootMessageOf(exception));
         }
         catch (Exception exception)
-            when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
+            when (exception.GetBaseException() is OperationCanceledException or OrleansLifecycleCanceledException
+                && _fault.Reason.IsCompleted
+            )
         {
             // The node has failed while its host started, for instance because it quarantines its store. _fault holds
             // the reason, and RestartOnFailureAsync logs it.
@@ -260,7 +262,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         _host.Lifetime.ApplicationStopping.Register(() => faultOfThisHost.Report("its host has stopped"));
         try
         {
-            await _host.StartAsync(stop).WaitAsync(stop);
+            // Orleans would go on trying to join for minutes, even if this silo has been declared dead.
+            Task starting = _host.StartAsync(stop).WaitAsync(stop);
+            if (await Task.WhenAny(starting, _fault.Reason) != starting)
+            {
+                _host.Lifetime.StopApplication();
+            }
+
+            await starting;
             _node = _host.Services.GetRequiredService<Node>();
         }
         catch (Exception exception) when (exception is JoinRefusedException || IsStopRequestedAfterJoin(_host, stop))

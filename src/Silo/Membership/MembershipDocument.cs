@@ -30,7 +30,10 @@ internal sealed record MembershipDocument(
     [JsonIgnore]
     public string[] VoterAddresses { get; init; } = [];
 
-    /// <summary>The names of the masters at the time of the read. They are not stored in this document.</summary>
+    /// <summary>
+    /// The names of the primary, the other master and a master with a restart grace, or null for each that is missing.
+    /// They are not stored in this document.
+    /// </summary>
     [JsonIgnore]
     public string?[] MasterNames { get; init; } = [];
 
@@ -41,6 +44,9 @@ internal sealed record MembershipDocument(
     public bool IsVoter(MembershipRow row) => VoterAddresses.Contains(row.Role);
 
     public bool IsSilent(MembershipRow row) => SilentSilos.Contains(row.Silo);
+
+    public IEnumerable<MembershipRow> FindActive(ICollection<string> silos) =>
+        Rows.Where(row => row.Status == SiloStatus.Active && silos.Contains(row.Silo));
 
     public NodeRank RankOf(MembershipRow row)
     {

@@ -116,6 +116,7 @@ public sealed class FirewallTests : IAsyncLifetime
         ThirdVoter.Start();
         await WriteForAsync(LongFault);
 
+        await ThirdVoter.WaitForLogAsync("cannot go on"); // it was declared dead while it joined, and tries again
         await HealAndAssertUnharmedAsync([.. Masters, .. WebServers]);
     }
 
@@ -167,7 +168,7 @@ public sealed class FirewallTests : IAsyncLifetime
             Eventually.Timeout,
             _cluster.Tails
         );
-        await blocked.WaitForLogAsync($"{WebServers[1].Address}:{_cluster.SiloPort}");
+        await blocked.WaitForLogAsync($"Cannot join, because {WebServers[1].Name} does not answer");
         await HealAndAssertUnharmedAsync([.. Voters, WebServers[1]]);
     }
 
