@@ -311,11 +311,21 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         {
             await host.StopAsync(skipOrderlyStop).WaitAsync(timeout, _time);
         }
+        catch (Exception exception) when (exception is not TimeoutException && !IsSiloTerminated(host))
+        {
+            // Orleans refuses to stop a silo that is still joining. That silo would keep its port, and its loops would
+            // spin on the disposed services.
+            var lifecycle = host.Services.GetRequiredService<ISiloLifecycleSubject>();
+            await lifecycle.OnStop(new CancellationToken(canceled: true)).WaitAsync(timeout, _time);
+        }
         catch (OperationCanceledException) when (!orderly)
         {
             // Expected, because skipOrderlyStop is cancelled.
         }
     }
+
+    private static bool IsSiloTerminated(WebApplication host) =>
+        host.Services.GetRequiredService<Orleans.Runtime.Silo>().SiloTerminated.IsCompleted;
 
     // Runs a step of stopping the host, and only logs an exception of that step. If the exception were thrown, it would
     // hide the reason why the node stopped.

@@ -230,6 +230,9 @@ public sealed class FirewallTests : IAsyncLifetime
         await _cluster.WaitUntilCompleteAsync();
 
         AssertNeverDead(healthy);
+
+        // A silo that was aborted while it joined must not go on listening.
+        Assert.All(_cluster.Nodes, static node => Assert.False(node.HasLogged("Exception in AcceptAsync"), node.Name));
         ClusterView after = await Masters[0].Http.ClusterAsync();
         Assert.True(after.Epoch == _before.Epoch, $"{_before} -> {after}\n{_cluster.Tails()}");
     }
