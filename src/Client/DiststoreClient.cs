@@ -172,9 +172,9 @@ public class DiststoreClient : IDisposable
 
     /// <summary>
     /// Reads a key from the masters or, if it is a local-only entry, from the node that has it. Returns null if the key
-    /// does not exist.
+    /// does not exist, or if that node does not respond.
     /// </summary>
-    /// <exception cref="DiststoreException">The read failed, or a node did not respond.</exception>
+    /// <exception cref="DiststoreException">The read failed.</exception>
     public virtual Task<DiststoreEntry?> GetAnywhereAsync(
         string key,
         ReadOptions? options = null,

@@ -73,7 +73,7 @@ internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
         return Target.Peer.FetchAsync(requests);
     }
 
-    public Task<LocalReply> FetchLocalAsync(string key) => Target.Peer.FetchLocalAsync(key);
+    public Task<LocalOnlyReply> FetchLocalOnlyAsync(string key) => Target.Peer.FetchLocalOnlyAsync(key);
 
     public Task<MasterReply> ScrubAsync() => Target.Peer.ScrubAsync();
 

@@ -142,7 +142,7 @@ internal static class ClusterTargets
                 sender,
                 id,
                 datagram.Key!,
-                datagram.IncludingLocalOnly,
+                datagram.IsForLocalOnly,
                 datagram.AsksEveryNode
             ),
             DatagramType.Invalidation => DatagramCodec.WriteInvalidation(

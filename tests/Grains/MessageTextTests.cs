@@ -60,7 +60,13 @@ public sealed class MessageTextTests : IDisposable
             new RoleResult(new Refusal(RefusalCode.NotAllowed, text), Node: "node"),
             new RoleResult(Doubt: text, View: View),
             new SyncPageRequest(View, Id, text, 7),
-            new FetchRequest(text, TimeSpan.FromSeconds(1), IsStrong: true, MinSequence: 5, IncludesLocalHolders: true),
+            new FetchRequest(
+                text,
+                TimeSpan.FromSeconds(1),
+                IsStrong: true,
+                MinSequence: 5,
+                IncludesLocalOnlyHolders: true
+            ),
             new ChangedKey(text, new LogPosition(1, 2)),
             new ForwardedWrite(4, Transaction.Of(new Write(text, null))),
             new Transaction(

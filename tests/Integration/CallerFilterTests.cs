@@ -41,7 +41,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         (NodesOnly, typeof(IPrimary), "GetInvalidations Poll FindInLog"),
         (NodesOnly, typeof(IReplica), "Replicate ReconcileLog ConfirmEpoch"),
         (NodesOnly, typeof(ISyncSource), "StartSync ReadPage ReadSyncChanges StartStream CheckStream"),
-        (NodesOnly, typeof(IPeer), "Ping Fetch FetchLocal Scrub ReadVersions ReadQuarantinedIndex"),
+        (NodesOnly, typeof(IPeer), "Ping Fetch FetchLocalOnly Scrub ReadVersions ReadQuarantinedIndex"),
         (RegistryOnly, typeof(IPeer), "Announce"),
         (NodesOnly, typeof(IPeerCallsGrain), "ExchangeChunk"),
         (NodesOnly, typeof(IMonitorGrain), "ReadStats Holds Confirm AddEvents ReadEvents"),

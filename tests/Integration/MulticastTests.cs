@@ -3,6 +3,7 @@ using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
+using Diststore.Tests.Common;
 using Xunit.Abstractions;
 
 namespace Diststore.Integration.Tests;
@@ -53,5 +54,31 @@ public sealed class MulticastTests(ITestOutputHelper output)
         Assert.Equal(fetched.Entry, copy.Entry);
         Assert.Null(copy.FetchedFrom);
         Assert.Single(nodes.TapOf(asker.Name).QueriesFor("key"));
+    }
+
+    [SkippableFact]
+    public async Task A_local_post_is_searched_by_multicast_and_fetched_from_its_node()
+    {
+        MulticastProbe.SkipWithoutMulticast();
+        await using TestNodes nodes = await TestNodes.StartAsync(output, 4, Patient);
+        await TestNodes.PutAsync(nodes.Nodes[0], "first", "value");
+        Node[] cacheNodes = await nodes.CacheNodesAsync(await nodes.TwoMastersAsync());
+        Node holder = cacheNodes[0];
+        Node asker = cacheNodes[1];
+        await holder.Calls.Entries.PutLocalAsync("key", [1], contentType: null);
+
+        // On a busy machine, the poll of the post or the search can time out.
+        var anywhere = new ReadOptions(ReadScope.IncludingLocalOnly);
+        await Eventually.TrueAsync(async () => (await asker.GetAsync("key", anywhere)).FetchedFrom == holder.Name);
+
+        SentDatagram query = nodes.TapOf(asker.Name).QueriesFor("key").Last();
+        Assert.True(query.Datagram.IsForLocalOnly);
+        Assert.Equal(DatagramTap.Group, query.Receiver);
+
+        // The asker calls the holder if the answer is late, so the read can end before the answer is sent.
+        await Eventually.TrueAsync(() => nodes.TapOf(holder.Name).AnswersTo(query).Any());
+        SentDatagram answer = Assert.Single(nodes.TapOf(holder.Name).AnswersTo(query));
+        Assert.Equal(DatagramType.HaveLocal, answer.Datagram.Type);
+        Assert.Equal(asker.Name, answer.Receiver);
     }
 }

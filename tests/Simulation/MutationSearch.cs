@@ -139,7 +139,7 @@ internal static class MutationSearch
         cluster.Run(
             rollsBackDisk ? SimFaults.RollbackDuration : faults,
             bankClients: name is "SplitTransaction" or "SnapshotKeyByKey" ? SimCluster.BankClientCount : 0,
-            localClients: name == "AcknowledgeLocalAtOnce" ? SimCluster.LocalClientCount : 0,
+            localClients: 0,
             gatewayClients: name == "GatewayRepeatsWithoutKey" ? 4 : 0
         );
     }

@@ -129,12 +129,6 @@ internal sealed class LocalCache
             return false;
         }
 
-        // A read that includes local-only entries has no use for an absence.
-        if (entry.IsTombstone && options.Scope != ReadScope.Replicated)
-        {
-            return false;
-        }
-
         return TryAdd(entry, origin.Timeline, origin.CompleteThrough, result.RemainingTimeToLive);
     }
 

@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Nodes.Handlers;
 using Diststore.Cluster.Nodes.Health;
+using Diststore.Cluster.Nodes.LocalOnly;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Cluster.Nodes.Repair;
@@ -102,8 +103,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var cache = new LocalCache(settings.LocalCacheMaxBytes, NodeSettings.LocalCacheTimeToLive, time);
 
         // The node's role, and its contact with the primary.
-        var localOnlyEntries = new LocalOnlyEntries(_context);
-        _roleManager = new RoleManager(_context, cache, localOnlyEntries, _invalidations.OnApplied);
+        _roleManager = new RoleManager(_context, cache, _invalidations.OnApplied);
         _failure.Attach(_context, _roleManager);
         _locator = new PrimaryLocator(_context, _roleManager.Views, _roleManager.Reporter);
         _observer = new ClusterObserver(_context, _roleManager.Views, _locator);
@@ -128,8 +128,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, fetchHandler);
         var readPath = new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher, _poller);
-        _reads = CreateReadDispatcher(readPath);
-        _refresher = new CacheRefresher(cache, time, () => transport.Members.Count, readPath.RefreshAsync);
+        var multiGetFetcher = new MultiGetFetcher(_locator, fetcher, _poller, readPath);
+        var localOnlySearch = new LocalOnlySearch(_context, readPath, queries, monitor);
+        _reads = CreateReadDispatcher(readPath, multiGetFetcher, localOnlySearch);
+        _refresher = new CacheRefresher(cache, time, () => transport.Members.Count, multiGetFetcher.RefreshAsync);
 
         // Writes.
         _writes = new WritePath(_context, _roleManager, _locator, _primaryClient, _observer);
@@ -148,7 +150,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         LocalEntries = namedNodes;
         Admin = new ClusterAdmin(this, _context, namedNodes, _activeRequests, _locator, _roleChanges, _statusReporter);
 
-        SubscribeParts(localOnlyEntries);
+        SubscribeParts();
         if (_context.Instruments.Meter is { } meter)
         {
             new NodeGauges(meter, this, _roleManager, _context).Observe();
@@ -424,7 +426,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>. Any thread.</summary>
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
 
-    private ReadDispatcher CreateReadDispatcher(ReadPath readPath)
+    private ReadDispatcher CreateReadDispatcher(ReadPath readPath, MultiGetFetcher fetcher, LocalOnlySearch search)
     {
         TimeProvider time = _context.Time;
         var multiGets = new ConcurrencyLimiter(
@@ -442,14 +444,15 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _poller,
             readPath,
             new SnapshotBatcher(_primaryClient.AskForSnapshotAsync, Name, _locator.Timeout, time),
-            new MultiGet(Name, multiGets, shared)
+            new MultiGet(Name, multiGets, shared),
+            fetcher,
+            search
         );
     }
 
     // These events let a part notify parts that were created after it.
-    private void SubscribeParts(LocalOnlyEntries localOnlyEntries)
+    private void SubscribeParts()
     {
-        localOnlyEntries.PollRequested += _poller.PollSoon;
         _roleManager.ViewEntered += _statusReporter.OnViewEntered;
         _roleManager.ViewEntered += _poller.ResetFailingTime;
         _roleManager.ViewEntered += _poller.PollSoon;

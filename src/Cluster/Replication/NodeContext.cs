@@ -84,8 +84,6 @@ internal sealed class NodeContext
 
     public LargeBatchGracePeriod LargeBatchGracePeriod => SchedulerOnly(field ??= new(Settings, Time));
 
-    public SeenMembers SeenMembers => SchedulerOnly(field ??= new(Transport));
-
     public PrimaryCalls PrimaryCalls { get; }
 
     /// <summary>
@@ -203,7 +201,7 @@ internal sealed class NodeContext
 
     /// <summary>Waits for this node's own answer. Returns <see langword="null"/> if it does not come in time.</summary>
     public async Task<T?> WithTimeoutAsync<T>(Task<T> answer, TimeSpan timeout)
-        where T : class
+        where T : class?
     {
         try
         {

@@ -94,15 +94,6 @@ public sealed record NodeSettings : IClusterSettings
     /// <summary>The maximum age of the result of a normal read.</summary>
     public TimeSpan MaxStaleness { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>
-    /// The time for which the primary relies on a node's report that it has no local-only entries. Equals
-    /// <see cref="MaxStaleness"/>, but is at most one second, because a put of a local-only entry may have to wait
-    /// until no reader relies on the report.
-    /// </summary>
-    internal TimeSpan MaxLocalOnlyStaleness => MaxStaleness.AtMost(MaxLocalOnlyBound);
-
-    private static TimeSpan MaxLocalOnlyBound { get; } = TimeSpan.FromSeconds(1);
-
     /// <inheritdoc/>
     public TimeSpan RestartGrace { get; init; }
 

@@ -29,14 +29,12 @@ internal sealed class RoleManager
 
     /// <param name="context">The node's services.</param>
     /// <param name="cache">The node's local cache. It is cleared when the node joins or leaves the in-sync set.</param>
-    /// <param name="locals">The node's local-only entries.</param>
     /// <param name="onApplied">Called at the primary with each committed and applied batch.</param>
-    public RoleManager(NodeContext context, LocalCache cache, LocalOnlyEntries locals, Action<Batch> onApplied)
+    public RoleManager(NodeContext context, LocalCache cache, Action<Batch> onApplied)
     {
         _context = context;
         _onApplied = onApplied;
         LocalCache = cache;
-        LocalEntries = locals;
         Changes = new();
         Backlog = new();
         Views = new ViewTracker(context, EnterActiveView);
@@ -81,9 +79,6 @@ internal sealed class RoleManager
 
     /// <summary>Serves reads while this node is not an in-sync master. Thread-safe.</summary>
     public LocalCache LocalCache { get; }
-
-    /// <summary>The node's local-only entries. The primary tracks which nodes have some.</summary>
-    public LocalOnlyEntries LocalEntries => _context.SchedulerOnly(field);
 
     /// <summary>The source of reads and its freshness. Thread-safe.</summary>
     public ReadSource ReadSource => _readSource.Current;

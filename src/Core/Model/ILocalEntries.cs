@@ -9,7 +9,7 @@ public interface ILocalEntries
     /// <summary>Reads a key from what the node holds: as a master, in its cache, or local-only.</summary>
     ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
 
-    /// <summary>Writes an entry on the node only. Returns when reads on all nodes can find the entry.</summary>
+    /// <summary>Writes an entry on the node only.</summary>
     ValueTask<WriteResult> PutLocalAsync(
         string? node,
         string key,

@@ -38,17 +38,15 @@ public sealed class NodeSchedulerTests
             Fail = static exception => Assert.Fail($"{exception}"),
         };
         var cache = new LocalCache(1 << 20, NodeSettings.LocalCacheTimeToLive, TimeProvider.System);
-        var roles = new RoleManager(context, cache, new LocalOnlyEntries(context), onApplied: static _ => { });
+        var roles = new RoleManager(context, cache, onApplied: static _ => { });
         Action[] uses =
         [
             () => _ = context.Random,
             () => _ = context.LargeBatchGracePeriod,
-            () => _ = context.SeenMembers,
             () => context.PrimaryCalls.CancellationFor(OneNode.Name),
             () => _ = roles.Primary,
             () => _ = roles.Replication,
             () => _ = roles.LostWrites,
-            () => _ = roles.LocalEntries,
             () => _ = roles.Changes,
             () => _ = roles.Backlog,
             () => roles.Views.Adopt(view: null),

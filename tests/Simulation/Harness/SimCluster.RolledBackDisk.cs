@@ -81,7 +81,7 @@ internal sealed partial class SimCluster
             StartIfDown(node);
         }
 
-        SetMember(other, false);
+        _network.Membership.Remove(other.Name);
         RunFor(TimeSpan.FromSeconds(_pump.Random.Next(7, 12)));
 
         // A refused store stays the primary of the stored view if it was that before, but as its former process.

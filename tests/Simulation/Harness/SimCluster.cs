@@ -27,7 +27,7 @@ internal sealed partial class SimCluster
     /// <summary>The quota of a node for local-only entries.</summary>
     public const int LocalMaxBytes = 1 << 10;
 
-    internal const int LocalClientCount = 3;
+    private const int LocalClientCount = 3;
     private const int GatewayClientCount = 2;
     internal const int BankClientCount = 2;
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(12);
@@ -247,6 +247,7 @@ internal sealed partial class SimCluster
             Clients.StartAt(Gateway, clients + i);
         }
 
+        LocalClients.CalmFrom = faultDuration + (Recovery / 2);
         for (int i = 0; i < localClients; i++)
         {
             LocalClients.Start(i);
@@ -360,7 +361,7 @@ internal sealed partial class SimCluster
         node.Kill();
         if (backAfter > TimeSpan.FromSeconds(2))
         {
-            _pump.Schedule(TimeSpan.FromSeconds(2), () => SetMember(node, node.IsUp));
+            _pump.Schedule(TimeSpan.FromSeconds(2), () => RemoveIfDown(node));
         }
 
         _pump.Schedule(backAfter, () => StartIfDown(node));
@@ -381,7 +382,6 @@ internal sealed partial class SimCluster
     {
         if (!node.IsUp)
         {
-            SetMember(node, true);
             Start(node);
         }
     }
@@ -419,16 +419,11 @@ internal sealed partial class SimCluster
         });
     }
 
-    private void SetMember(SimNode node, bool isMember)
+    private void RemoveIfDown(SimNode node)
     {
-        if (!isMember)
+        if (!node.IsUp)
         {
-            node.MemberSince = long.MaxValue;
             _network.Membership.Remove(node.Name);
-        }
-        else if (node.MemberSince == long.MaxValue)
-        {
-            node.MemberSince = _pump.Now;
         }
     }
 

@@ -67,9 +67,6 @@ internal sealed class SimNode(
     /// <summary>The stores that this node has set aside.</summary>
     public IReadOnlyList<QuarantinedStore> QuarantinedStores => _quarantine.All;
 
-    /// <summary>The virtual time since which the node has been a member, or <see cref="long.MaxValue"/>.</summary>
-    public long MemberSince { get; set; }
-
     /// <summary>The disk itself.</summary>
     public SimDisk Drive => _disk!;
 

@@ -1,3 +1,5 @@
+using Diststore.Cluster.Gateways;
+using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
@@ -9,9 +11,10 @@ namespace Diststore.Simulation.Scenarios;
 public sealed class LocalOnlyTests
 {
     private static readonly TimeSpan SettlingTime = TimeSpan.FromSeconds(10);
+    private static readonly ReadOptions Anywhere = new(ReadScope.IncludingLocalOnly);
 
-    // SimCluster.Call advances the time in steps of 100 ms. A task that runs at the end of a step makes it longer.
-    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(101);
+    // Enough virtual time for some messages, and less than any timeout of a call.
+    private static readonly TimeSpan NoWait = TimeSpan.FromMilliseconds(200);
 
     private readonly SimCluster _cluster = new(seed: 5);
 
@@ -22,52 +25,69 @@ public sealed class LocalOnlyTests
         _cluster.RunFor(SettlingTime);
     }
 
+    private SimNode[] CacheNodes => [.. _cluster.Nodes.Except(_cluster.Masters)];
+
     [Fact]
-    public void The_first_entry_of_a_node_is_acknowledged_after_one_staleness_bound()
+    public void The_first_entry_of_a_node_takes_one_poll_and_is_then_found_from_every_node()
     {
-        foreach (SimNode holder in _cluster.Nodes)
+        // In the second round, each node has reported entries before, and then none.
+        foreach (SimNode holder in _cluster.Nodes.Concat(_cluster.Nodes))
         {
-            Assert.InRange(Put(holder, "a"), SimCluster.MaxStaleness, SimCluster.MaxStaleness * 1.3);
-            Assert.InRange(Put(holder, "b"), TimeSpan.Zero, Step);
-            Delete(holder, "a");
-            Assert.InRange(Put(holder, "c"), TimeSpan.Zero, Step);
-            Delete(holder, "b");
-            Delete(holder, "c");
-            _cluster.RunFor(SimCluster.MaxStaleness);
-            Assert.InRange(Put(holder, "d"), SimCluster.MaxStaleness, SimCluster.MaxStaleness * 1.3);
-            Delete(holder, "d");
+            (ReadResult[] reads, TimeSpan time) = Timed(holder, async () =>
+            {
+                await holder.Node!.Calls.Entries.PutLocalAsync("local", [1], null);
+                return await Task.WhenAll(_cluster.Nodes.Select(static node => GetAsync(node, "local")));
+            });
+
+            Assert.All(reads, static read => Assert.Equal(ReadOutcome.Found, read.Outcome));
+            Assert.InRange(time, TimeSpan.Zero, NoWait);
+            Delete(holder, "local");
             _cluster.RunFor(SimCluster.MaxStaleness);
         }
     }
 
     [Fact]
-    public void Without_a_primary_the_first_entry_takes_two_staleness_bounds()
+    public void Without_a_primary_a_put_succeeds_and_only_the_first_one_waits()
     {
-        SimNode[] masters = _cluster.Masters;
-        SimNode holder = _cluster.Nodes.Except(masters).First();
-        Array.ForEach(masters, master => _cluster.Kill(master, TimeSpan.FromHours(1)));
-        Assert.InRange(Put(holder, "a"), SimCluster.MaxStaleness * 1.5, SimCluster.MaxStaleness * 2.3);
+        SimNode holder = CacheNodes[0];
+        Array.ForEach(_cluster.Masters, static master => master.Scheduler.Pause());
 
-        // The last report without entries has expired, so the next write need not wait.
-        Assert.InRange(Put(holder, "b"), TimeSpan.Zero, Step);
+        Assert.InRange(Put(holder, "a"), NoWait, SimCluster.MaxStaleness);
+        Assert.InRange(Put(holder, "b"), TimeSpan.Zero, NoWait);
     }
 
     [Fact]
-    public void Reads_find_the_holder_without_datagrams_and_return_at_once_if_there_is_none()
+    public void The_next_poll_makes_up_for_a_lost_one()
+    {
+        SimNode holder = CacheNodes[0];
+        _cluster.Network.LoseNextCall(holder.Name, _cluster.Masters[0].Name);
+        Put(holder, "local");
+        _cluster.RunFor(SimCluster.MaxStaleness);
+
+        Assert.All(_cluster.Nodes, node => Assert.Equal(ReadOutcome.Found, Get(node, "local").Outcome));
+    }
+
+    [Fact]
+    public void An_entry_from_before_the_first_election_is_found_from_every_node()
+    {
+        var cluster = new SimCluster(seed: 5);
+        cluster.RunFor(SettlingTime);
+        SimNode holder = cluster.Nodes[^1];
+
+        WriteResult put = cluster.Call(holder.Name, () => holder.Node!.Calls.Entries.PutLocalAsync("local", [1], null));
+
+        Assert.Equal(WriteOutcome.Created, put.Outcome);
+        Assert.Null(cluster.Storage.View);
+        Assert.All(cluster.Nodes, node =>
+            Assert.Equal(ReadOutcome.Found, cluster.Call(node.Name, () => GetAsync(node, "local")).Outcome)
+        );
+    }
+
+    [Fact]
+    public void Reads_find_the_holder_without_datagrams()
     {
         _cluster.Network.DatagramLossRate = 1;
-        SimNode holder = _cluster.Nodes.Except(_cluster.Masters).First();
-        foreach (SimNode node in _cluster.Nodes)
-        {
-            // A read may wait for the masters' datagrams, but for no other node.
-            Assert.InRange(
-                Time(() => Assert.Equal(ReadOutcome.NotFound, Get(node, "local").Outcome)),
-                TimeSpan.Zero,
-                2 * Step
-            );
-        }
-
-        Put(holder, "local");
+        Put(CacheNodes[0], "local");
         foreach (SimNode node in _cluster.Nodes)
         {
             Assert.Equal(ReadOutcome.Found, Get(node, "local").Outcome);
@@ -75,19 +95,45 @@ public sealed class LocalOnlyTests
         }
     }
 
-    [Fact]
-    public void A_read_is_unavailable_while_the_holder_is_paused_and_not_found_once_it_has_left()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_miss_does_not_wait_for_a_dead_node_without_entries(bool isSecondary)
     {
-        SimNode holder = _cluster.Nodes.Except(_cluster.Masters).First();
+        // The node stays a member. The loss of the secondary also changes the view.
+        SimNode dead = isSecondary ? _cluster.Masters[1] : CacheNodes[0];
+        dead.Kill();
+        _cluster.RunFor(SettlingTime);
+        int queries = 0;
+        _cluster.Network.Sent += (_, bytes) =>
+            queries += DatagramCodec.TryRead(bytes, out Datagram sent) && sent.IsForLocalOnly ? 1 : 0;
+
+        foreach (SimNode node in _cluster.Nodes.Where(static node => node.IsUp))
+        {
+            (ReadResult read, TimeSpan time) = Timed(node, () => GetAsync(node, "unknown"));
+            Assert.Equal(ReadOutcome.NotFound, read.Outcome);
+            Assert.InRange(time, TimeSpan.Zero, NoWait);
+        }
+
+        Assert.Equal(0, queries);
+    }
+
+    [Fact]
+    public void An_entry_is_not_found_while_its_holder_is_paused_or_gone()
+    {
+        SimNode holder = CacheNodes[0];
         SimNode[] others = [.. _cluster.Nodes.Where(node => node != holder)];
         Put(holder, "local");
 
         holder.Scheduler.Pause();
         foreach (SimNode node in others)
         {
-            ReadResult read = Get(node, "local");
-            Assert.Equal(ReadOutcome.Unavailable, read.Outcome);
-            Assert.Contains(holder.Name, read.Detail, StringComparison.Ordinal);
+            // Reads of one key share their calls, and still end before a gateway would give up.
+            (ReadResult[] reads, TimeSpan time) = Timed(node, () =>
+                Task.WhenAll(Enumerable.Range(0, 3).Select(_ => GetAsync(node, "local")))
+            );
+            Assert.All(reads, static read => Assert.Equal(ReadOutcome.NotFound, read.Outcome));
+            Assert.InRange(time, NoWait, GatewayTimeouts.Read);
         }
 
         holder.Scheduler.Resume();
@@ -104,6 +150,69 @@ public sealed class LocalOnlyTests
         Assert.All(_cluster.Nodes, node => Assert.Equal(ReadOutcome.NotFound, Get(node, "local").Outcome));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_paused_holder_does_not_delay_the_entries_of_another_one(double datagramLossRate)
+    {
+        Put(CacheNodes[0], "paused");
+        Put(CacheNodes[1], "local");
+        CacheNodes[0].Scheduler.Pause();
+        _cluster.Network.DatagramLossRate = datagramLossRate;
+        SimNode reader = _cluster.Masters[1];
+
+        (ReadResult read, TimeSpan time) = Timed(reader, () => GetAsync(reader, "local"));
+
+        Assert.Equal(CacheNodes[1].Name, read.FetchedFrom);
+        Assert.InRange(time, TimeSpan.Zero, NoWait);
+    }
+
+    [Fact]
+    public void A_flood_of_misses_gets_no_error_and_hides_no_entry()
+    {
+        SimNode reader = CacheNodes[0];
+        Put(_cluster.Masters[1], "local");
+        Put(CacheNodes[1], "paused");
+        CacheNodes[1].Scheduler.Pause();
+        string[] keys = [.. Enumerable.Range(0, PendingQueries.MaxPending + 500).Select(static i => $"{i}"), "local"];
+
+        ReadResult[] reads = _cluster.Call(reader.Name, () => Task.WhenAll(keys.Select(key => GetAsync(reader, key))));
+
+        Assert.All(reads[..^1], static read => Assert.Equal(ReadOutcome.NotFound, read.Outcome));
+        Assert.Equal(ReadOutcome.Found, reads[^1].Outcome);
+    }
+
+    [Fact]
+    public void A_search_corrects_a_cached_absence_and_prefers_the_replicated_entry()
+    {
+        _cluster.Network.DatagramLossRate = 1;
+        SimNode reader = CacheNodes[0];
+        Put(reader, "both", [1]);
+        Assert.Equal([1], Get(reader, "both").Entry?.Value);
+
+        ReadResult read = _cluster.Call(reader.Name, async () =>
+        {
+            await _cluster.Masters[0].Node!.WriteAsync(new Write("both", [2]));
+            return await GetAsync(reader, "both");
+        });
+
+        Assert.Equal([2], read.Entry?.Value);
+    }
+
+    [Fact]
+    public void A_read_that_allows_no_calls_finds_only_the_entries_of_its_node()
+    {
+        ReadOptions options = Anywhere with { OnlyIfCached = true };
+        SimNode holder = CacheNodes[0];
+        Put(holder, "local");
+        foreach (SimNode node in _cluster.Nodes)
+        {
+            Get(node, "local"); // leaves an absence
+            ReadResult read = _cluster.Call(node, running => running.GetAsync("local", options));
+            Assert.Equal(node == holder ? ReadOutcome.Found : ReadOutcome.NotCached, read.Outcome);
+        }
+    }
+
     [Fact]
     public void A_node_rejects_entries_beyond_its_quota()
     {
@@ -118,27 +227,29 @@ public sealed class LocalOnlyTests
         Put(holder, "b");
     }
 
-    private TimeSpan Put(SimNode holder, string key, byte[]? value = null) =>
-        Time(() =>
-        {
-            WriteResult put = _cluster.Call(holder, node => new ValueTask<WriteResult>(
-                node.Calls.Entries.PutLocalAsync(key, value ?? [1], null)
-            ));
-            Assert.Equal(WriteOutcome.Created, put.Outcome);
-        });
+    private static Task<ReadResult> GetAsync(SimNode node, string key) => node.Node!.GetAsync(key, Anywhere).AsTask();
+
+    private TimeSpan Put(SimNode holder, string key, byte[]? value = null)
+    {
+        (WriteResult put, TimeSpan time) = Timed(holder, () =>
+            holder.Node!.Calls.Entries.PutLocalAsync(key, value ?? [1], null)
+        );
+        Assert.Equal(WriteOutcome.Created, put.Outcome);
+        return time;
+    }
 
     private void Delete(SimNode holder, string key) => Assert.Equal(WriteOutcome.Deleted, TryDelete(holder, key));
 
     private WriteOutcome TryDelete(SimNode holder, string key) =>
         _cluster.Call(holder, node => new ValueTask<WriteResult>(node.Calls.Entries.DeleteLocalAsync(key))).Outcome;
 
-    private ReadResult Get(SimNode node, string key) =>
-        _cluster.Call(node, running => running.GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly)));
+    private ReadResult Get(SimNode node, string key) => _cluster.Call(node.Name, () => GetAsync(node, key));
 
-    private TimeSpan Time(Action action)
-    {
-        TimeSpan began = _cluster.Elapsed;
-        action();
-        return _cluster.Elapsed - began;
-    }
+    private (T Result, TimeSpan Time) Timed<T>(SimNode node, Func<Task<T>> request) =>
+        _cluster.Call(node.Name, async () =>
+        {
+            TimeSpan began = _cluster.Elapsed;
+            T result = await request();
+            return (result, _cluster.Elapsed - began);
+        });
 }

@@ -5,9 +5,9 @@ using Diststore.Simulation.Harness;
 namespace Diststore.Simulation.Workloads;
 
 /// <summary>
-/// Clients that put local-only entries on one node, read them from any node and delete them again. From the
-/// acknowledgement until the delete begins, no read may return "not found" while all nodes know the holder as a member,
-/// and it has the same store. After the delete no read may find the entry.
+/// Clients that put local-only entries on one node, read them from any node and delete them again. A read may find only
+/// the right value, and none after the delete. Faults can hide an entry. Once they have ended, no read may return "not
+/// found" from the acknowledgement until the delete begins.
 /// </summary>
 internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
 {
@@ -17,6 +17,9 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
     private int _keys;
 
     public bool IsStopped { get; set; }
+
+    /// <summary>The time from which no fault has an effect any more.</summary>
+    public TimeSpan CalmFrom { get; set; }
 
     public int Found { get; private set; }
 
@@ -45,13 +48,14 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
     private async Task RunEntryAsync(SimNode holder, string key, TimeProvider clock)
     {
         byte[] value = BitConverter.GetBytes(_keys);
+        bool isCalm = pump.Elapsed >= CalmFrom;
         Task<WriteResult> put = holder.Node!.Calls.Entries.PutLocalAsync(key, value, null);
         if (await WithTimeoutAsync(put, clock) is not { Outcome: WriteOutcome.Created })
         {
             return;
         }
 
-        var entry = new LocalEntry(key, value, holder, holder.StoreGeneration);
+        var entry = new LocalEntry(key, value, holder, holder.StoreGeneration, isCalm);
         for (int round = pump.Random.Next(1, 8); round > 0; round--)
         {
             await Task.WhenAll(Enumerable.Range(0, ReadsAtOnce).Select(_ => ReadAsync(entry, clock)));
@@ -82,10 +86,7 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         (long began, bool isDeleted) = (pump.Now, entry.IsDeleted);
         var options = new ReadOptions(ReadScope.IncludingLocalOnly, IsStrong: pump.Random.Next(5) == 0);
         ReadResult? result = await WithTimeoutAsync(node.Node!.GetAsync(entry.Key, options).AsTask(), clock);
-        bool mustExist =
-            !entry.IsDeleting
-            && entry.Holder.MemberSince <= began - SimMembership.MaxDelay.Ticks
-            && entry.Holder.StoreGeneration == entry.StoreGeneration;
+        bool mustExist = entry.IsCalm && !entry.IsDeleting;
         string description =
             $"{entry.Key} of {entry.Holder.Name}, read from {node.Name} at {TimeSpan.FromTicks(began)}";
         pump.Require(
@@ -107,7 +108,7 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         return request.IsCompletedSuccessfully ? await request : null;
     }
 
-    private sealed record LocalEntry(string Key, byte[] Value, SimNode Holder, int StoreGeneration)
+    private sealed record LocalEntry(string Key, byte[] Value, SimNode Holder, int StoreGeneration, bool IsCalm)
     {
         /// <summary>True once a delete has begun. Reads may then find the entry or not.</summary>
         public bool IsDeleting { get; set; }

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Nodes.LocalOnly;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Cluster.Replication;
@@ -20,6 +21,7 @@ internal sealed class NamedNodeHandler(
 {
     private readonly BackupSessions _backups = new(context);
     private readonly KeyLister _keyLister = new(context, roleManager);
+    private readonly LocalOnlyEntries _localOnly = new(context, roleManager, poller);
 
     public Task<Reply<Guid>> StartOwnBackupAsync() =>
         context.InvokeAsync(async () =>
@@ -43,22 +45,9 @@ internal sealed class NamedNodeHandler(
     public Task<RoleResult> StepDownAsync() => roleChanges.StepDownAsync();
 
     public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
-        context.InvokeAsync(() =>
-            roleManager.LocalEntries.PutAsync(new Entry(key, value, contentType, LogPosition.Zero))
-        );
+        context.InvokeAsync(() => _localOnly.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
 
-    public async Task<WriteResult> DeleteLocalAsync(string key)
-    {
-        bool wasDeleted = await context.InvokeAsync(() => roleManager.LocalEntries.DeleteAsync(key));
-        return wasDeleted
-            ? new WriteResult(WriteOutcome.Deleted, Version: default, context.Name)
-            : new WriteResult(
-                WriteOutcome.NotFound,
-                default,
-                context.Name,
-                "this node does not have this key local-only"
-            );
-    }
+    public Task<WriteResult> DeleteLocalAsync(string key) => context.InvokeAsync(() => _localOnly.DeleteAsync(key));
 
     public Task<ReadResult> GetLocalAsync(string key) => reads.GetLocalAsync(key);
 

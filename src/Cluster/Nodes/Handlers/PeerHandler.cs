@@ -24,8 +24,8 @@ internal sealed class PeerHandler(
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) =>
         context.InvokeAsync(() => fetches.HandleAsync(requests));
 
-    public Task<LocalReply> FetchLocalAsync(string key) =>
-        context.InvokeAsync(async () => new LocalReply(await context.Store.ReadLocalOnlyAsync(key)));
+    public Task<LocalOnlyReply> FetchLocalOnlyAsync(string key) =>
+        context.InvokeAsync(async () => new LocalOnlyReply(await context.Store.ReadLocalOnlyAsync(key)));
 
     public async Task<MasterReply> ScrubAsync()
     {

@@ -22,32 +22,31 @@ internal sealed class InvalidationPoller(
     DatagramMonitor datagramMonitor
 )
 {
-    // With four polls within a time limit, one or two lost polls do not let the limit run out.
-    private const int PollsPerTimeLimit = 4;
+    // With four polls within the staleness bound, one or two lost polls do not make the data too old.
+    private const int PollsPerBound = 4;
 
     // Pages per poll, so that a node that has fallen behind does not read pages forever.
     private const int MaxPagesPerPoll = 64;
 
+    // Polls also notice a lost primary, so they stay frequent with a long staleness bound.
+    private static readonly TimeSpan MaxPeriod = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
 
     // The least time between two polls that reads ask for.
     private static readonly TimeSpan MinPauseForReads = TimeSpan.FromMilliseconds(20);
 
-    // The timestamp in the primary's last reply. This node sends it back in its next LocalEntriesReport. Only the
-    // primary that created a timestamp uses it.
-    private PrimaryTimestamp _primaryTimestamp;
     private long _failingSince = context.Timestamp; // a timestamp; volatile
     private FreshnessTimestamp _polledForReadAt = FreshnessTimestamp.Never;
 
     /// <summary>The time since the last successful poll, or since the node's view became active. Thread-safe.</summary>
     public TimeSpan FailingTime => context.TimeSince(Volatile.Read(ref _failingSince));
 
+    /// <summary>True if the latest polls have said that this node has local-only entries.</summary>
+    public bool HasReportedLocalOnly { get; private set; }
+
     private SingleFlight<bool> SharedPoll => field ??= new(PollAsync);
 
-    // The polls must meet two time limits. Cached entries may be MaxStaleness old. And each poll carries this node's
-    // report on whether it has local-only entries, which is valid for MaxLocalOnlyStaleness. This second limit is
-    // never the longer one, so the period follows from it.
-    private TimeSpan Period => context.Settings.MaxLocalOnlyStaleness / PollsPerTimeLimit;
+    private TimeSpan Period => (context.Settings.MaxStaleness / PollsPerBound).AtMost(MaxPeriod);
 
     // A third of the staleness bound, but at least MinReplyTimeout and at most Settings.ReplyTimeout. The data's age
     // counts from the sending of the poll, so a later reply would be of little use.
@@ -70,7 +69,6 @@ internal sealed class InvalidationPoller(
     {
         while (true)
         {
-            context.SeenMembers.Record();
             roleManager.Reporter.ReportIfDiskIsLate();
             bool isCurrent = await RefreshAsync();
             datagramMonitor.OnPolled(isCurrent, Period);
@@ -84,8 +82,7 @@ internal sealed class InvalidationPoller(
     }
 
     /// <summary>
-    /// Polls without waiting for the next period. The primary then learns sooner that this node has entered a view or
-    /// has a new local-only entry.
+    /// Polls without waiting for the next period. The primary then learns sooner that this node has entered a view.
     /// </summary>
     public void PollSoon() => context.Supervise(RefreshAsync());
 
@@ -114,17 +111,7 @@ internal sealed class InvalidationPoller(
     {
         if (roleManager.Primary is { } primary)
         {
-            // A put of a local-only entry completes sooner once the primary has acknowledged this node's report (see
-            // LocalOnlyEntries). The primary needs no report from itself, because it can look at its own entries. So it
-            // acknowledges its own report here.
-            LocalEntriesReport ownReport = roleManager.LocalEntries.CreateReport(timestamp: default);
-            bool isCurrent = primary.State.IsReady && await primary.Verifier.VerifyAsync();
-            if (isCurrent)
-            {
-                roleManager.LocalEntries.OnAcknowledged(ownReport);
-            }
-
-            return isCurrent;
+            return primary.State.IsReady && await primary.Verifier.VerifyAsync();
         }
 
         for (int pages = 0; pages < MaxPagesPerPoll; pages++)
@@ -136,14 +123,16 @@ internal sealed class InvalidationPoller(
             }
 
             bool isSecondary = roleManager.Role == NodeRole.Secondary;
-            LocalEntriesReport report = roleManager.LocalEntries.CreateReport(_primaryTimestamp);
+            bool hasLocalOnly = context.State.LocalEntries > 0;
+            HasReportedLocalOnly &= hasLocalOnly;
             LocalCache.CacheState cacheState = roleManager.LocalCache.CurrentState;
             var request = new InvalidationRequest(
                 view.Epoch,
                 isSecondary,
                 cacheState.Timeline,
                 cacheState.CompleteThrough,
-                report
+                context.Name,
+                hasLocalOnly
             );
             FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
             Reply<InvalidationReply>? answer = await context.CallAsync(
@@ -151,14 +140,13 @@ internal sealed class InvalidationPoller(
                 node => roleManager.Reporter.ReportIfLateAsync(view, node.Primary.GetInvalidationsAsync(request)),
                 ReplyTimeout
             );
+            HasReportedLocalOnly = hasLocalOnly;
             if (answer is not { Value: { } reply })
             {
                 locator.OnPrimaryFailed(view, answer?.Refusal?.View);
                 return false;
             }
 
-            roleManager.LocalEntries.OnAcknowledged(report);
-            _primaryTimestamp = reply.Timestamp;
             roleManager.Views.Adopt(reply.View);
 
             // The reply does not count if this node's role or view has changed since the request.

@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Nodes.LocalOnly;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Replication;
 using Diststore.Cluster.Replication.Primary.Reads;
@@ -24,7 +25,9 @@ internal sealed class ReadDispatcher(
     InvalidationPoller poller,
     ReadPath readPath,
     SnapshotBatcher snapshots,
-    MultiGet multiGet
+    MultiGet multiGet,
+    MultiGetFetcher multiGetFetcher,
+    LocalOnlySearch localOnlySearch
 )
 {
     // For look-ups whose caller may go on to search local-only entries.
@@ -34,6 +37,11 @@ internal sealed class ReadDispatcher(
 
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
+        if (options.Scope == ReadScope.IncludingLocalOnly)
+        {
+            return GetIncludingLocalOnlyAsync(key, options with { Scope = ReadScope.Replicated }, cancellationToken);
+        }
+
         if (options.IsStrong)
         {
             return GetStrongAsync(key, options, cancellationToken);
@@ -186,7 +194,28 @@ internal sealed class ReadDispatcher(
     }
 
     private Task<ReadResult[]> FetchMissesAsync(MultiGetRequest query, long maxValueBytes, ReadResult[] results) =>
-        multiGet.FillAsync(query, maxValueBytes, results, keys => readPath.ReadFirstAsync(keys, query.Options));
+        multiGet.FillAsync(query, maxValueBytes, results, keys => multiGetFetcher.ReadFirstAsync(keys, query.Options));
+
+    private async ValueTask<ReadResult> GetIncludingLocalOnlyAsync(
+        string key,
+        ReadOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        ReadResult replicated = await GetAsync(key, options, cancellationToken);
+        if (replicated.Outcome is not (ReadOutcome.NotFound or ReadOutcome.NotCached))
+        {
+            return replicated;
+        }
+
+        // A cached absence is no hit for this read.
+        ForwardReason reason = replicated.IsHitAt(Name) ? ForwardReason.Miss : replicated.ForwardReason;
+        return await requests.ServeAsync(
+            () => localOnlySearch.GetAsync(key, options, reason),
+            Unavailable(ActiveRequests.StoppedMessage),
+            cancellationToken
+        );
+    }
 
     private ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
@@ -211,7 +240,7 @@ internal sealed class ReadDispatcher(
             );
         }
 
-        if (entries is not null && options.Scope == ReadScope.Replicated)
+        if (entries is not null)
         {
             return ValueTask.FromResult(
                 ReadResult.Absence(Name, TimeSpan.Zero, new Origin(timeline, applied)) with

@@ -39,8 +39,8 @@ internal readonly record struct Datagram(DatagramType Type, ulong Sender, ulong 
     /// <summary>The key of a <see cref="DatagramType.WhoHas"/>.</summary>
     public string? Key { get; init; }
 
-    /// <summary>True if a <see cref="DatagramType.WhoHas"/> also searches local-only entries.</summary>
-    public bool IncludingLocalOnly { get; init; }
+    /// <summary>True if a <see cref="DatagramType.WhoHas"/> is for a local-only entry.</summary>
+    public bool IsForLocalOnly { get; init; }
 
     /// <summary>True if every node should handle a <see cref="DatagramType.WhoHas"/>, not only a sample.</summary>
     public bool AsksEveryNode { get; init; }

@@ -22,7 +22,7 @@ internal sealed class DatagramChannel(
             _ownSenderId,
             query.Id,
             query.Key,
-            query.IncludesLocalOnly,
+            query.IsForLocalOnly,
             query.AsksEveryNode
         );
         SendToAll(datagram[..length], byMulticast);

@@ -15,7 +15,7 @@ namespace Diststore.Cluster.Nodes.WhoHas;
 /// <code>
 /// "DSTO" | format version 1 | type 1 | sender 8 | request id 8 | body
 ///
-/// WhoHas        flags 1 (bit 0: local-only too, bit 1: asks every node) | key length 2 | key
+/// WhoHas        flags 1 (bit 0: local-only, bit 1: asks every node) | key length 2 | key
 /// responses     empty
 /// Invalidation  count 1 | count times: key length 2 | key | epoch 8 | sequence 8
 /// </code>
@@ -72,20 +72,20 @@ internal static class DatagramCodec
     /// <param name="sender">This node's id, see <see cref="SenderOf"/>.</param>
     /// <param name="requestId">The id that responses repeat.</param>
     /// <param name="key">A key that conforms to <see cref="KeyRules"/> and <see cref="CanCarry"/>.</param>
-    /// <param name="includingLocalOnly">True to search local-only entries too.</param>
+    /// <param name="isForLocalOnly">True to search local-only entries instead of replicated ones.</param>
     /// <param name="asksEveryNode">True if every node should handle the query, not only a sample.</param>
     public static int WriteWhoHas(
         Span<byte> destination,
         ulong sender,
         ulong requestId,
         string key,
-        bool includingLocalOnly,
+        bool isForLocalOnly,
         bool asksEveryNode = false
     )
     {
         Span<byte> body = WriteHeader(destination, DatagramType.WhoHas, sender, requestId);
         byte flags = 0;
-        if (includingLocalOnly)
+        if (isForLocalOnly)
         {
             flags |= LocalOnlyFlag;
         }
@@ -189,7 +189,7 @@ internal static class DatagramCodec
         datagram = datagram with
         {
             Key = key,
-            IncludingLocalOnly = (body[0] & LocalOnlyFlag) != 0,
+            IsForLocalOnly = (body[0] & LocalOnlyFlag) != 0,
             AsksEveryNode = (body[0] & EveryNodeFlag) != 0,
         };
         return true;

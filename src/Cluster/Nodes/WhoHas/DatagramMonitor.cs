@@ -62,7 +62,7 @@ internal sealed class DatagramMonitor(NodeContext context, RoleManager roleManag
 
         if (_trialId is { } id)
         {
-            var trial = new WhoHasQuery(id, TrialKey, includesLocalOnly: false, context.Timestamp);
+            using var trial = new WhoHasQuery(id, TrialKey, isForLocalOnly: false, context.Timestamp);
             channel.SendWhoHas(trial, byMulticast: true);
         }
     }

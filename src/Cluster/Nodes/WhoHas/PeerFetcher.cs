@@ -1,6 +1,8 @@
+using System.Diagnostics;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Cluster.Nodes.WhoHas;
@@ -8,6 +10,9 @@ namespace Diststore.Cluster.Nodes.WhoHas;
 /// <summary>A node's reply to a fetch, the time at which the request was sent, and the node's name.</summary>
 internal sealed record PeerReply(FetchReply Reply, FreshnessTimestamp SentAt, string? Node = null)
 {
+    /// <summary>True if the reply says whether the key exists.</summary>
+    public bool IsKnown => Reply.Status is FetchStatus.Found or FetchStatus.NotFound;
+
     /// <summary>Returns the age in the reply, plus the time since the request was sent.</summary>
     public TimeSpan Age(TimeProvider time) => FreshnessTimestamp.AddAges(Reply.Age, SentAt.Age(time));
 }
@@ -32,14 +37,7 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     // There is one batcher for each BatchKey. At this number of batchers, the idle ones are removed.
     private const int MaxBatchers = 256;
 
-    /// <summary>
-    /// A marker in place of a reply: too many calls are waiting, so no call was made. This says nothing about the
-    /// health of the other node. Compare this marker by reference.
-    /// </summary>
-    public static readonly PeerReply Throttled = new(new FetchReply(FetchStatus.Unknown), default);
-
-    // A marker in place of a reply: the node was called, but its replies to other requests filled the message.
-    private static readonly PeerReply NoRoomInReply = new(new FetchReply(FetchStatus.Unknown), default);
+    private static readonly PeerReply Throttled = new(new FetchReply(FetchStatus.Throttled), default);
 
     private readonly ConcurrencyLimiter _limiter = new(
         MaxCalls,
@@ -50,76 +48,29 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     private readonly Dictionary<BatchKey, RequestBatcher<FetchRequest, PeerReply?>> _batchers = [];
 
     /// <summary>
-    /// Fetches a key. Returns <see langword="null"/> without a timely reply, and <see cref="Throttled"/> if too many
-    /// calls are waiting.
+    /// Fetches a key. Returns <see langword="null"/> without a timely reply. If the request is traced, the fetch gets a
+    /// span named <paramref name="spanName"/>.
     /// </summary>
-    public async Task<PeerReply?> FetchAsync(string node, FetchRequest request)
+    public async Task<PeerReply?> FetchAsync(string spanName, string node, FetchRequest request)
     {
+        using Activity? span = RequestTrace.Start(spanName, node);
         PeerReply? fetched = await GetBatcher(node, request).SendAsync(request);
-        if (!ReferenceEquals(fetched, NoRoomInReply))
+        if (fetched?.Reply.Status == FetchStatus.NoRoom)
         {
-            return fetched;
+            // The reply did not fit into the shared call, so this request gets a call of its own.
+            PeerReply?[] replies = await FetchManyAsync(node, [request]);
+            fetched = replies[0];
         }
 
-        // The reply did not fit into the shared call, so this request gets a call of its own.
-        PeerReply?[] replies = await CallAsync(node, [request]);
-        return replies[0];
+        span?.SetTag("diststore.outcome", $"{fetched?.Reply.Status ?? FetchStatus.Unknown}");
+        return fetched;
     }
 
     /// <summary>
-    /// Fetches up to <see cref="BatchLimits.MaxRequests"/> keys from a node in one call. Returns the replies in the
-    /// order of the requests, as many as fit into one message. <c>WasCalled</c> is false if too many calls were
-    /// waiting.
+    /// Fetches up to <see cref="BatchLimits.MaxRequests"/> keys in one call. Returns one element for each request. All
+    /// are <see langword="null"/> without a timely reply.
     /// </summary>
-    public async Task<(IReadOnlyList<PeerReply> Fetched, bool WasCalled)> FetchManyAsync(
-        string node,
-        FetchRequest[] requests
-    )
-    {
-        PeerReply?[] fetched = await CallAsync(node, requests);
-        PeerReply[] replies = [.. fetched.TakeWhile(IsReply).OfType<PeerReply>()];
-        bool wasCalled = !ReferenceEquals(fetched[0], Throttled);
-        return (replies, wasCalled);
-
-        // Compares references, because NoRoomInReply and Throttled are equal by value.
-        static bool IsReply(PeerReply? reply) =>
-            reply is not null && !ReferenceEquals(reply, NoRoomInReply) && !ReferenceEquals(reply, Throttled);
-    }
-
-    private RequestBatcher<FetchRequest, PeerReply?> GetBatcher(string node, FetchRequest request)
-    {
-        bool needsPrimary = request.IsStrong || request.MinSequence > 0;
-        var batchKey = new BatchKey(node, MaxAge: needsPrimary ? null : request.MaxAge);
-        if (!_batchers.TryGetValue(batchKey, out RequestBatcher<FetchRequest, PeerReply?>? batcher))
-        {
-            if (_batchers.Count >= MaxBatchers)
-            {
-                RemoveIdleBatchers();
-            }
-
-            batcher = new RequestBatcher<FetchRequest, PeerReply?>(
-                requests => CallAsync(node, requests),
-                Throttled,
-                context.Settings.ReplyTimeout,
-                context.Time
-            );
-            _batchers.Add(batchKey, batcher);
-        }
-
-        return batcher;
-    }
-
-    private void RemoveIdleBatchers()
-    {
-        BatchKey[] idle = [.. _batchers.Keys.Where(batchKey => _batchers[batchKey].IsIdle)];
-        foreach (BatchKey batchKey in idle)
-        {
-            _batchers.Remove(batchKey);
-        }
-    }
-
-    // Returns one element for each request: its reply, Throttled, NoRoomInReply, or null if the node did not answer.
-    private async Task<PeerReply?[]> CallAsync(string node, FetchRequest[] requests)
+    public async Task<PeerReply?[]> FetchManyAsync(string node, FetchRequest[] requests)
     {
         // A call to this node uses no connection, so the limiter does not count it.
         bool isCallToSelf = node == context.Name;
@@ -149,8 +100,8 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
 
             for (int i = 0; i < fetched.Length; i++)
             {
-                FetchReply? reply = i < replies.Length ? replies[i] : null;
-                fetched[i] = reply is null ? NoRoomInReply : new PeerReply(reply, sentAt, node);
+                FetchReply reply = replies.ElementAtOrDefault(i) ?? new FetchReply(FetchStatus.NoRoom);
+                fetched[i] = new PeerReply(reply, sentAt, node);
             }
 
             return fetched;
@@ -161,6 +112,38 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             {
                 _limiter.Release();
             }
+        }
+    }
+
+    private RequestBatcher<FetchRequest, PeerReply?> GetBatcher(string node, FetchRequest request)
+    {
+        bool needsPrimary = request.IsStrong || request.MinSequence > 0;
+        var batchKey = new BatchKey(node, MaxAge: needsPrimary ? null : request.MaxAge);
+        if (!_batchers.TryGetValue(batchKey, out RequestBatcher<FetchRequest, PeerReply?>? batcher))
+        {
+            if (_batchers.Count >= MaxBatchers)
+            {
+                RemoveIdleBatchers();
+            }
+
+            batcher = new RequestBatcher<FetchRequest, PeerReply?>(
+                requests => FetchManyAsync(node, requests),
+                Throttled,
+                context.Settings.ReplyTimeout,
+                context.Time
+            );
+            _batchers.Add(batchKey, batcher);
+        }
+
+        return batcher;
+    }
+
+    private void RemoveIdleBatchers()
+    {
+        BatchKey[] idle = [.. _batchers.Keys.Where(batchKey => _batchers[batchKey].IsIdle)];
+        foreach (BatchKey batchKey in idle)
+        {
+            _batchers.Remove(batchKey);
         }
     }
 

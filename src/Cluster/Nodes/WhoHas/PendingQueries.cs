@@ -18,7 +18,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
     /// Sends a query. In a large cluster only the masters and a sample of the other nodes handle it. Returns
     /// <see langword="null"/> if too many queries are in progress, or if the key is too long for a datagram.
     /// </summary>
-    public WhoHasQuery? Send(string key, bool includingLocalOnly)
+    public WhoHasQuery? Send(string key, bool isForLocalOnly = false)
     {
         if (_pending.Count >= MaxPending || !DatagramCodec.CanCarry(key))
         {
@@ -26,7 +26,7 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
         }
 
         ulong id = (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue);
-        var query = new WhoHasQuery(id, key, includingLocalOnly, context.Timestamp);
+        var query = new WhoHasQuery(id, key, isForLocalOnly, context.Timestamp, () => _pending.Remove(id));
         _pending[query.Id] = query;
         channel.SendWhoHas(query, monitor.UsesMulticast);
         context.Instruments.QuerySent();
@@ -39,15 +39,6 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
         query.OnResent(context.Timestamp);
         channel.SendWhoHas(query, monitor.UsesMulticast);
         context.Instruments.QuerySent();
-    }
-
-    /// <summary>Ends a query. Later responses are dropped.</summary>
-    public void Close(WhoHasQuery? query)
-    {
-        if (query is not null)
-        {
-            _pending.Remove(query.Id);
-        }
     }
 
     public void OnResponse(string sender, DatagramType type, ulong id)

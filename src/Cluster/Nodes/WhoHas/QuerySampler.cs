@@ -7,10 +7,7 @@ namespace Diststore.Cluster.Nodes.WhoHas;
 /// </summary>
 /// <param name="Self">The id that this node has in datagrams, see <see cref="DatagramCodec.SenderOf"/>.</param>
 /// <param name="MaxHash">The node handles queries with at most this hash; <see cref="uint.MaxValue"/> for all.</param>
-/// <param name="HoldsLocalOnly">
-/// True if the node has local-only entries. It then handles every query that also searches local-only entries.
-/// </param>
-internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool HoldsLocalOnly)
+internal readonly record struct QuerySampler(ulong Self, uint MaxHash)
 {
     /// <summary>
     /// The average number of nodes in a sample, without the masters. It is harmless if no node of a sample has the key,
@@ -21,20 +18,20 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
     /// <summary>Returns whether queries are sampled in a cluster of this size.</summary>
     public static bool IsSampling(int memberCount) => memberCount > SampleSize;
 
-    public static QuerySampler Of(ulong self, int memberCount, bool isMaster, bool holdsLocalOnly)
+    public static QuerySampler Of(ulong self, int memberCount, bool isMaster)
     {
         if (isMaster || !IsSampling(memberCount))
         {
-            return new QuerySampler(self, MaxHash: uint.MaxValue, holdsLocalOnly);
+            return new QuerySampler(self, MaxHash: uint.MaxValue);
         }
 
         // The fraction SampleSize / memberCount of all 2^32 hashes.
         uint maxHash = (uint)(((ulong)SampleSize << 32) / (ulong)memberCount);
-        return new QuerySampler(self, maxHash, holdsLocalOnly);
+        return new QuerySampler(self, maxHash);
     }
 
     /// <summary>Returns whether the node is in the sample of a query. Masters always are.</summary>
-    public bool IsSampled(ulong requestId)
+    private bool IsSampled(ulong requestId)
     {
         // Mixes the bits as the finalizer of MurmurHash3 does, but without its last step (hash ^= hash >> 16). That
         // step changes only the lower bits, which hardly affect the comparison with MaxHash.
@@ -44,9 +41,5 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
         return hash <= MaxHash;
     }
 
-    public bool Accepts(in Datagram query)
-    {
-        bool mayHoldLocalOnly = HoldsLocalOnly && query.IncludingLocalOnly;
-        return query.AsksEveryNode || mayHoldLocalOnly || IsSampled(query.RequestId);
-    }
+    public bool Accepts(in Datagram query) => query.AsksEveryNode || IsSampled(query.RequestId);
 }

@@ -1,18 +1,17 @@
-using Diststore.Cluster.Replication.Primary;
 using Diststore.Core.Concurrency;
 
 namespace Diststore.Cluster.Nodes.WhoHas;
 
 /// <summary>
 /// A who-has query in progress, with its responses. A <em>holder</em> is a node that has responded that it has the key.
-/// "Local" in the names below means "as a local-only entry". Node scheduler only.
+/// Node scheduler only.
 /// </summary>
-internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, long sentAt)
+internal sealed class WhoHasQuery(ulong id, string key, bool isForLocalOnly, long sentAt, Action? onEnded = null)
+    : IDisposable
 {
     private const int MaxHolders = 8; // further responses are ignored
 
     private readonly Queue<string> _holders = new();
-    private readonly List<string> _localHolders = [];
     private readonly HashSet<string> _nodesLackingLocalKey = [];
     private readonly AsyncCondition _responded = new();
     private long _sentAt = sentAt;
@@ -21,8 +20,8 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     public string Key => key;
 
-    /// <summary>True if the query also searches local-only entries.</summary>
-    public bool IncludesLocalOnly => includesLocalOnly;
+    /// <summary>True if the query is for a local-only entry, and not for a replicated one.</summary>
+    public bool IsForLocalOnly => isForLocalOnly;
 
     /// <summary>
     /// True if a master has responded that it does not have the key. The reader then asks the primary.
@@ -34,9 +33,6 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
 
     /// <summary>True if the query was sent again, to every node instead of a sample.</summary>
     public bool AsksEveryNode { get; private set; }
-
-    /// <summary>The nodes that have the key as a local-only entry.</summary>
-    public IReadOnlyList<string> LocalHolders => _localHolders;
 
     /// <summary>
     /// Records that the query was sent again, to every node, at the timestamp <paramref name="at"/>. Restarts the
@@ -56,17 +52,10 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     {
         switch (type)
         {
-            case DatagramType.Have when _holders.Count < MaxHolders:
+            case DatagramType.Have or DatagramType.HaveLocal when _holders.Count < MaxHolders:
                 _holders.Enqueue(node);
                 break;
-            case DatagramType.HaveLocal when _localHolders.Count < MaxHolders && !_localHolders.Contains(node):
-                _localHolders.Add(node);
-                break;
-
-            // The primary never lists more than MaxListedHolders nodes with local-only entries. Dropping further
-            // responses is harmless, because LocalSearch calls each node whose response is not recorded here.
-            case DatagramType.LacksLocalKey
-                when _nodesLackingLocalKey.Count < LocalEntriesDirectory.MaxListedHolders && !LacksLocalKey(node):
+            case DatagramType.LacksLocalKey:
                 _nodesLackingLocalKey.Add(node);
                 break;
             case DatagramType.None:
@@ -88,4 +77,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     /// <summary>Waits for a response. Returns false if the query was last sent longer ago than the timeout.</summary>
     public Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken) =>
         _responded.WaitAsync(timeout - time.GetElapsedTime(_sentAt), time, cancellationToken);
+
+    /// <summary>Ends the query. Later responses are dropped.</summary>
+    public void Dispose() => onEnded?.Invoke();
 }

@@ -13,54 +13,39 @@ internal sealed class WhoHasResponder(
 {
     private readonly ulong _ownSenderId = DatagramCodec.SenderOf(context.Name);
 
-    /// <summary>
-    /// Responds with <see cref="DatagramType.Have"/> if this node can serve the key. In a large cluster, only the
-    /// in-sync masters and a sample of the other nodes respond, unless the query asks every node. In-sync masters and
-    /// nodes with local-only entries also send a response when they lack the key.
-    /// </summary>
-    public async ValueTask HandleAsync(string sender, Datagram query)
+    public ValueTask HandleAsync(string sender, Datagram query) =>
+        query.IsForLocalOnly ? RespondForLocalOnlyAsync(sender, query) : RespondAsync(sender, query);
+
+    // Responds with Have if this node can serve the key. In a large cluster, only the in-sync masters and a sample of
+    // the other nodes respond, unless the query asks every node. In-sync masters also respond if they lack the key.
+    private async ValueTask RespondAsync(string sender, Datagram query)
     {
-        QuerySampler sampler = QuerySampler.Of(
-            _ownSenderId,
-            context.Transport.Members.Count,
-            isMaster: roleManager.ReadSource.IsFromStore,
-            holdsLocalOnly: context.State.LocalEntries > 0
-        );
+        int memberCount = context.Transport.Members.Count;
+        QuerySampler sampler = QuerySampler.Of(_ownSenderId, memberCount, isMaster: roleManager.ReadSource.IsFromStore);
         if (!sampler.Accepts(query))
         {
             return;
         }
 
-        ulong id = query.RequestId;
-        string key = query.Key!;
-
-        // If this node has no replicated entry for the key, the age is null, and the comparison is false.
-        TimeSpan? age = await localLookup.FindAgeAsync(key);
+        // If this node has no entry for the key, the age is null, and the comparison is false.
+        TimeSpan? age = await localLookup.FindAgeAsync(query.Key!);
         if (age <= context.Settings.MaxStaleness)
         {
-            // A node outside the sample also gets here if it has local-only entries (see QuerySampler.Accepts). Such a
-            // node does not offer its cached entry.
-            if (query.AsksEveryNode || sampler.IsSampled(id))
-            {
-                channel.SendResponse(sender, id, DatagramType.Have);
-            }
-
-            return;
+            channel.SendResponse(sender, query.RequestId, DatagramType.Have);
         }
-
-        if (query.IncludingLocalOnly && await context.Store.ReadLocalOnlyAsync(key) is not null)
+        else if (age is null && roleManager.ReadSource.IsFromStore)
         {
-            channel.SendResponse(sender, id, DatagramType.HaveLocal);
+            channel.SendResponse(sender, query.RequestId, DatagramType.None);
         }
-        else if (query.IncludingLocalOnly && context.State.LocalEntries > 0)
-        {
-            // A node without local-only entries stays silent, because LocalSearch does not wait for it.
-            channel.SendResponse(sender, id, DatagramType.LacksLocalKey);
-        }
+    }
 
-        if (age is null && roleManager.ReadSource.IsFromStore)
+    // A node without local-only entries stays silent, because LocalOnlySearch does not wait for it.
+    private async ValueTask RespondForLocalOnlyAsync(string sender, Datagram query)
+    {
+        if (context.State.LocalEntries > 0)
         {
-            channel.SendResponse(sender, id, DatagramType.None);
+            bool hasKey = await context.Store.ReadLocalOnlyAsync(query.Key!) is not null;
+            channel.SendResponse(sender, query.RequestId, hasKey ? DatagramType.HaveLocal : DatagramType.LacksLocalKey);
         }
     }
 }

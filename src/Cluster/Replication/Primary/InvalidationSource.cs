@@ -18,49 +18,30 @@ internal sealed class InvalidationSource(
     LogTail log,
     PrimaryVerifier verifier,
     RecentChanges changes,
-    ReadSourceTracker readSource,
-    LocalOnlyEntries localEntries
+    ReadSourceTracker readSource
 )
 {
     // Recent changes are in memory (RecentChanges). For a node that needs older changes, a poll reads at most
     // this many bytes from the store. If that is not enough, the node is told to clear its local cache.
     private const int MaxReadBytes = 64 << 10;
 
-    // Each view gets a new directory, because nodes may have sent newer reports to another primary between two views.
-    private LocalEntriesDirectory _directory = CreateDirectory(context);
+    // The nodes whose last poll said that they have no local-only entries. Searches need not wait for such a node, even
+    // if it has died since.
+    private readonly HashSet<string> _withoutLocalOnly = [];
 
-    public void Enter() => _directory = CreateDirectory(context);
-
-    /// <summary>
-    /// Returns the nodes that may hold local-only entries; <see langword="null"/> if there are too many to list.
-    /// </summary>
-    /// <remarks>
-    /// For this node itself, it creates a report that is never sent, and so needs no timestamp. If the report says
-    /// "none", <see cref="LocalOnlyEntries"/> then knows that readers may skip this node.
-    /// </remarks>
-    public string[]? GetLocalHolders() =>
-        _directory.GetPossibleHolders(
-            context.Transport.Members,
-            context.Name,
-            localEntries.CreateReport(timestamp: default).HasAny
-        );
+    /// <summary>Returns the nodes that may hold local-only entries.</summary>
+    public string[] GetLocalOnlyHolders()
+    {
+        OnReport(context.Name, hasLocalOnly: context.State.LocalEntries > 0);
+        return [.. context.Transport.Members.Where(node => !_withoutLocalOnly.Contains(node))];
+    }
 
     /// <summary>
     /// Answers a poll: records the node's report, and returns the changes since the node's last poll.
     /// </summary>
     public async Task<Reply<InvalidationReply>> HandleAsync(InvalidationRequest request)
     {
-        OnReport(request.LocalEntries);
-        Reply<InvalidationReply> reply = await ReadChangesAsync(request);
-
-        // The report is recorded again, because a new view with a new, empty directory may have begun during the read.
-        // If the directory is still the same, it ignores the repeated report.
-        OnReport(request.LocalEntries);
-        return reply.IsRefused ? reply : reply.Value with { Timestamp = _directory.Now };
-    }
-
-    private async Task<Reply<InvalidationReply>> ReadChangesAsync(InvalidationRequest request)
-    {
+        OnReport(request.Node, request.HasLocalOnly);
         if (!IsForThisView())
         {
             return primary.NotPrimary;
@@ -120,14 +101,15 @@ internal sealed class InvalidationSource(
         return log.Epochs.Contains(since, end) ? since : null;
     }
 
-    private void OnReport(LocalEntriesReport? report)
+    private void OnReport(string node, bool hasLocalOnly)
     {
-        if (report is not null)
+        if (hasLocalOnly)
         {
-            _directory.OnReport(report);
+            _withoutLocalOnly.Remove(node);
+        }
+        else if (_withoutLocalOnly.Add(node))
+        {
+            _withoutLocalOnly.IntersectWith(context.Transport.Members); // forgets the nodes that have left
         }
     }
-
-    private static LocalEntriesDirectory CreateDirectory(NodeContext context) =>
-        new(context.Random.NextInt64(1, long.MaxValue), context.Time, context.Settings.MaxLocalOnlyStaleness);
 }

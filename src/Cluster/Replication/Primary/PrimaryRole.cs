@@ -66,15 +66,7 @@ internal sealed class PrimaryRole
         // Messages and changes, for the processes that poll this primary.
         Broker = new PubSubBroker(context, State, Verifier, roleManager.Backlog);
         Watchers = new WatchHandler(context, State, registry);
-        Invalidations = new InvalidationSource(
-            context,
-            State,
-            _log,
-            Verifier,
-            roleManager.Changes,
-            readSource,
-            roleManager.LocalEntries
-        );
+        Invalidations = new InvalidationSource(context, State, _log, Verifier, roleManager.Changes, readSource);
 
         // The queue of writes, and the parts that add writes of their own.
         WriteScheduler = new WriteScheduler(context, State);
@@ -167,7 +159,6 @@ internal sealed class PrimaryRole
     public void Enter(MasterView view)
     {
         State.Enter(view);
-        Invalidations.Enter();
         OtherMaster.Enter(view);
         Broker.Wake();
         _writes.Wake();

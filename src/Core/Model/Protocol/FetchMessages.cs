@@ -8,7 +8,7 @@ namespace Diststore.Core.Model.Protocol;
 /// <param name="MaxAge">The maximum age of the answer.</param>
 /// <param name="IsStrong">True if the node must first verify that it is still the primary.</param>
 /// <param name="MinSequence">The answer must include all writes through this sequence.</param>
-/// <param name="IncludesLocalHolders">
+/// <param name="IncludesLocalOnlyHolders">
 /// True if the primary must name the nodes that may hold the key as a local-only entry.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchrequest")]
@@ -17,7 +17,7 @@ public sealed record FetchRequest(
     [property: Id(1)] TimeSpan MaxAge,
     [property: Id(2)] bool IsStrong = false,
     [property: Id(3)] long MinSequence = 0,
-    [property: Id(4)] bool IncludesLocalHolders = false
+    [property: Id(4)] bool IncludesLocalOnlyHolders = false
 );
 
 /// <summary>The outcome of a fetch.</summary>
@@ -31,6 +31,12 @@ public enum FetchStatus
 
     /// <summary>The node cannot tell.</summary>
     Unknown = 2,
+
+    /// <summary>The caller made no call, because too many were waiting. The other node may be healthy.</summary>
+    Throttled = 3,
+
+    /// <summary>The replies to other requests of the same call filled the message.</summary>
+    NoRoom = 4,
 }
 
 /// <summary>The reply to a <see cref="FetchRequest"/>.</summary>
@@ -40,9 +46,7 @@ public enum FetchStatus
 /// <param name="RemainingTimeToLive">The remaining time to live of an entry that expires.</param>
 /// <param name="CompleteThrough">The reply includes all changes through this position.</param>
 /// <param name="Age">The time since the reply was last known to be current.</param>
-/// <param name="LocalHolders">
-/// The nodes that may hold local-only entries; <see langword="null"/> if any node may hold some.
-/// </param>
+/// <param name="LocalOnlyHolders">The nodes that may hold local-only entries, if the request asked.</param>
 /// <param name="Timeline">The timeline of the reply; empty if the reply must not be cached.</param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchreply")]
 public sealed record FetchReply(
@@ -52,11 +56,11 @@ public sealed record FetchReply(
     [property: Id(3)] TimeSpan? RemainingTimeToLive = null,
     [property: Id(4)] LogPosition CompleteThrough = default,
     [property: Id(5)] TimeSpan Age = default,
-    [property: Id(6)] string[]? LocalHolders = null,
+    [property: Id(6)] string[]? LocalOnlyHolders = null,
     [property: Id(7)] Guid Timeline = default
 );
 
 /// <summary>A local-only entry of a node.</summary>
 /// <param name="Entry">The entry; <see langword="null"/> if there is none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.localreply")]
-public sealed record LocalReply([property: Id(0)] Entry? Entry);
+public sealed record LocalOnlyReply([property: Id(0)] Entry? Entry);

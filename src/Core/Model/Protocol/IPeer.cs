@@ -28,7 +28,7 @@ public interface IPeer
 
     /// <summary>Reads a local-only entry of this node.</summary>
     [Alias("FetchLocal"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<LocalReply> FetchLocalAsync(string key);
+    Task<LocalOnlyReply> FetchLocalOnlyAsync(string key);
 
     /// <summary>Starts a scrub of the node's store, because the data of the other master differs.</summary>
     [Alias("Scrub"), ResponseTimeout(CallTimeouts.Limit)]

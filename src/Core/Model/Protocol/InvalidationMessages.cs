@@ -41,55 +41,27 @@ public sealed record InvalidationPage(
 /// <param name="IsMaster">True if the sender is the secondary, which needs only the committed position.</param>
 /// <param name="Timeline">The timeline of the position.</param>
 /// <param name="Since">The position through which the sender has all changes; <see langword="null"/> at first.</param>
-/// <param name="LocalEntries">
-/// The sender's report on local-only entries. Null if the sender has no report to send.
-/// </param>
+/// <param name="Node">The sender's name.</param>
+/// <param name="HasLocalOnly">True if the sender has local-only entries.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationrequest")]
 public sealed record InvalidationRequest(
     [property: Id(0)] long Epoch,
     [property: Id(1)] bool IsMaster,
     [property: Id(2)] Guid Timeline,
     [property: Id(3)] LogPosition? Since,
-    [property: Id(4)] LocalEntriesReport? LocalEntries = null
+    [property: Id(4)] string Node,
+    [property: Id(5)] bool HasLocalOnly = false
 );
-
-/// <summary>Reports whether a node holds any local-only entries.</summary>
-/// <param name="Node">The node.</param>
-/// <param name="IncarnationId">Its incarnation.</param>
-/// <param name="Number">Numbers the reports of an incarnation, ascending, so that late ones can be ignored.</param>
-/// <param name="HasAny">True if the node holds any local-only entries.</param>
-/// <param name="LastTimestamp">
-/// The <see cref="InvalidationReply.Timestamp"/> of the primary's last reply. From this timestamp, the primary knows
-/// that the report was made after that reply.
-/// </param>
-[GenerateSerializer, Immutable, Alias("diststore.localentriesreport")]
-public sealed record LocalEntriesReport(
-    [property: Id(0)] string Node,
-    [property: Id(1)] Guid IncarnationId,
-    [property: Id(2)] long Number,
-    [property: Id(3)] bool HasAny,
-    [property: Id(4)] PrimaryTimestamp LastTimestamp
-);
-
-/// <summary>A time on a primary's monotonic clock, in one view. Only that primary can interpret the time.</summary>
-/// <param name="DirectoryId">
-/// The random id of the primary's <c>LocalEntriesDirectory</c>, by which the primary recognizes its own timestamps.
-/// </param>
-/// <param name="At">The timestamp of its clock.</param>
-[GenerateSerializer, Immutable, Alias("diststore.primarytimestamp")]
-public readonly record struct PrimaryTimestamp([property: Id(0)] long DirectoryId, [property: Id(1)] long At);
 
 /// <summary>The reply to an <see cref="InvalidationRequest"/>.</summary>
 /// <param name="View">The primary's view.</param>
 /// <param name="Page">The changes.</param>
-/// <param name="Timestamp">The polling node sends this back with its next <see cref="LocalEntriesReport"/>.</param>
 /// <param name="PrimaryClock">The primary's wall clock, for expiry times.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]
 public sealed record InvalidationReply(
     [property: Id(0)] MasterView View,
     [property: Id(1)] InvalidationPage Page,
-    [property: Id(2)] PrimaryTimestamp Timestamp = default,
-    [property: Id(3)] DateTimeOffset? PrimaryClock = null
+    [property: Id(2)] DateTimeOffset? PrimaryClock = null
 );
 
 /// <summary>Polls any node for changes. Gateways and <c>CLIENT TRACKING</c> send it repeatedly.</summary>

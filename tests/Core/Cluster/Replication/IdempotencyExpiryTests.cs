@@ -168,7 +168,13 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         Assert.Equal(2, (await _node.Calls.Peer.PingAsync(write: false)).Keys);
 
         MasterView view = _node.KnownView!;
-        var request = new InvalidationRequest(view.Epoch, false, view.Timeline, new LogPosition(view.Epoch, 1));
+        var request = new InvalidationRequest(
+            view.Epoch,
+            false,
+            view.Timeline,
+            new LogPosition(view.Epoch, 1),
+            "poller"
+        );
         InvalidationPage told = (await _node.Calls.Primary.GetInvalidationsAsync(request)).Value!.Page;
         Assert.True(told.IsComplete);
         Assert.False(told.RequiresReset);

@@ -117,17 +117,6 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Assert.Empty(ahead.Value!.Entries);
     }
 
-    [Fact]
-    public async Task A_local_only_entry_is_acknowledged_soon_with_any_maximum_staleness()
-    {
-        Node node = Start(minInSync: 1, maxStaleness: TimeSpan.FromHours(1));
-        await WriteAsync(node, "key", 1);
-
-        WriteResult result = await node.Calls.Entries.PutLocalAsync("local", [1], null).WaitAsync(Deadline);
-
-        Assert.Equal(WriteOutcome.Created, result.Outcome);
-    }
-
     private static Task<WriteResult> WriteAsync(Node node, string key, int bytes) =>
         node.WriteAsync(new Write(key, new byte[bytes])).AsTask();
 
@@ -157,16 +146,11 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         }
     }
 
-    private Node Start(int minInSync, TimeSpan? maxStaleness = null, TimeProvider? time = null)
+    private Node Start(int minInSync, TimeProvider? time = null)
     {
         _node = new NodeBuilder(_store, _transport)
         {
-            Settings = new NodeSettings
-            {
-                Name = OneNode.Name,
-                MinInSync = minInSync,
-                MaxStaleness = maxStaleness ?? TimeSpan.FromSeconds(1),
-            },
+            Settings = new NodeSettings { Name = OneNode.Name, MinInSync = minInSync },
             Time = time ?? AwakeTime.Clock,
         }.Build();
         _node.Start();

@@ -101,7 +101,7 @@ public sealed class SystemKeysTests : IAsyncLifetime
         async Task<InvalidationPage> FollowAsync(LogPosition since) =>
             (
                 await Running.Calls.Primary.GetInvalidationsAsync(
-                    new InvalidationRequest(view.Epoch, false, view.Timeline, since)
+                    new InvalidationRequest(view.Epoch, false, view.Timeline, since, "poller")
                 )
             )
                 .Value!

@@ -119,7 +119,7 @@ internal sealed class PrimaryReads(
 
     private async ValueTask<bool> IsCurrentForAsync(FetchRequest[] requests)
     {
-        if (requests.All(MayUseReadLease))
+        if (requests.All(static request => request.IsStrong))
         {
             return await verifier.VerifyForReadAsync();
         }
@@ -135,10 +135,6 @@ internal sealed class PrimaryReads(
 
         return await verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
     }
-
-    // A bounded read needs a recent verification, and so does the list of the nodes with local-only entries. A read
-    // lease does not count as one.
-    private static bool MayUseReadLease(FetchRequest request) => request.IsStrong && !request.IncludesLocalHolders;
 
     private async Task<Reply<Entry?[]>> ReadSnapshotInRoundsAsync(MultiGetRequest query)
     {
@@ -185,7 +181,7 @@ internal sealed class PrimaryReads(
     private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState state)
     {
         // A strong read has no age, because this node has verified its role after the request arrived.
-        TimeSpan age = MayUseReadLease(request) ? TimeSpan.Zero : state.Age;
+        TimeSpan age = request.IsStrong ? TimeSpan.Zero : state.Age;
         if (entry is null || entry.IsTombstone || state.HasExpired(entry))
         {
             // An expiry must not be cached before its tombstone is in the log. If the primary's clock is set back, the
@@ -194,7 +190,7 @@ internal sealed class PrimaryReads(
                 FetchStatus.NotFound,
                 CompleteThrough: state.Applied,
                 Age: age,
-                LocalHolders: request.IncludesLocalHolders ? invalidations.GetLocalHolders() : null,
+                LocalOnlyHolders: request.IncludesLocalOnlyHolders ? invalidations.GetLocalOnlyHolders() : null,
                 Timeline: state.HasExpired(entry) ? Guid.Empty : state.Timeline
             );
         }

@@ -39,7 +39,7 @@ public sealed class DatagramCodecTests
                         new Datagram(DatagramType.WhoHas, sender, request)
                         {
                             Key = key,
-                            IncludingLocalOnly = flags.Local,
+                            IsForLocalOnly = flags.Local,
                             AsksEveryNode = flags.Everyone,
                         },
                         Read(buffer, length)
@@ -98,7 +98,7 @@ public sealed class DatagramCodecTests
         byte[] buffer = Buffer();
         string key = string.Concat(Enumerable.Repeat("\U0010FFFF", DatagramCodec.MaxKeyBytes / 4));
 
-        int length = DatagramCodec.WriteWhoHas(buffer, 1, 2, key, includingLocalOnly: true);
+        int length = DatagramCodec.WriteWhoHas(buffer, 1, 2, key, isForLocalOnly: true);
         Assert.Equal(key, Read(buffer, length).Key);
 
         length = DatagramCodec.WriteInvalidation(
@@ -226,7 +226,7 @@ public sealed class DatagramCodecTests
                 sender,
                 request,
                 datagram.Key!,
-                datagram.IncludingLocalOnly,
+                datagram.IsForLocalOnly,
                 datagram.AsksEveryNode
             ),
             DatagramType.Invalidation => DatagramCodec.WriteInvalidation(

@@ -55,7 +55,7 @@ public sealed class DatagramFloodTests
             DatagramCodec.SenderOf(Asker),
             id,
             "key",
-            includingLocalOnly: false
+            isForLocalOnly: false
         );
         node.ReceiveDatagram(Asker, datagram[..length]);
     }

@@ -50,7 +50,7 @@ public sealed class DatagramNoiseTests
                     new Datagram((DatagramType)type, sender, request)
                     {
                         Key = changes[0].Key,
-                        IncludingLocalOnly = asked.Item1,
+                        IsForLocalOnly = asked.Item1,
                         AsksEveryNode = asked.Item2,
                         Changes = [.. changes],
                     }
@@ -112,7 +112,7 @@ public sealed class DatagramNoiseTests
                     new Datagram(DatagramType.WhoHas, DatagramCodec.SenderOf(Asker), request)
                     {
                         Key = key,
-                        IncludingLocalOnly = local,
+                        IsForLocalOnly = local,
                     }
                 )
         );

@@ -34,17 +34,14 @@ public sealed class QuerySamplerTests
         var random = new Random(1);
         for (int i = 0; i < 1000; i++)
         {
-            Datagram query = CreateQuery(random),
-                local = query with { IncludingLocalOnly = true };
+            Datagram query = CreateQuery(random);
             Assert.True(Of("a", 1000, isMaster: true).Accepts(query));
             Assert.True(Of("a", 1000).Accepts(query with { AsksEveryNode = true }));
-            Assert.True(Of("a", 1000, holdsLocalOnly: true).Accepts(local));
-            Assert.Equal(Of("a", 1000).Accepts(query), Of("a", 1000, holdsLocalOnly: true).Accepts(query));
         }
     }
 
-    private static QuerySampler Of(string node, int members, bool isMaster = false, bool holdsLocalOnly = false) =>
-        QuerySampler.Of(DatagramCodec.SenderOf(node), members, isMaster, holdsLocalOnly);
+    private static QuerySampler Of(string node, int members, bool isMaster = false) =>
+        QuerySampler.Of(DatagramCodec.SenderOf(node), members, isMaster);
 
     private static Datagram CreateQuery(Random random) =>
         new(DatagramType.WhoHas, DatagramCodec.SenderOf("asker"), (ulong)random.NextInt64(long.MinValue, long.MaxValue))
