@@ -189,11 +189,14 @@ phase_c() {
   before=$(epoch)
   windows without 5
   load delete --urls "$all" --count "$keys" --connections 64
+  # The last change is an idempotency record. So a further delete follows, whose tombstone is removed last.
+  curl -fsS -m 10 -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/last"
   last=$(newest)
-  say "deleted; the last change is $last"
-  # Once the tombstones are removed, a request for the changes since the last delete returns 410.
+  curl -fsS -m 10 -o /dev/null -X DELETE "${nodes[0]}/v1/kv/last"
+  say "deleted; the last delete follows $last"
+  # Once the tombstones are removed, a request for the changes that include this delete returns 410.
   # shellcheck disable=SC2329 # called by name
-  collected() { [[ $(curl -so /dev/null -m 10 -w '%{http_code}' "${nodes[0]}/v1/changes?since=${last%-*}-$((${last##*-} - 1))&live=false") == 410 ]]; }
+  collected() { [[ $(curl -so /dev/null -m 10 -w '%{http_code}' "${nodes[0]}/v1/changes?since=$last&live=false") == 410 ]]; }
   until_done meanwhile collected
   latency "the tombstones of $keys deletes collected"
   row "changes of the epoch" $(($(epoch) - before)) '<=' 0

@@ -263,6 +263,10 @@ check_loss_of() {
   await_writes
   quietly kill "$1"
   local killed_at=$SECONDS
+
+  # As in README.md: each request is sent once, and waits for the failover. The later -m wins.
+  expect stored http / -m 20 -d key=killed -d "value=$1"
+  expect "$1" http '/get/killed?consistency=strong' -m 20
   await_writes
   kill "$writer_pid"
   wait "$writer_pid" || (($? == 143))
@@ -270,7 +274,7 @@ check_loss_of() {
   echo "writes went on within $((SECONDS - killed_at)) s; $(acknowledged) were acknowledged"
 
   expect '' lost_from "numbers:$1"
-  await hello http /get/greeting
+  expect hello http /get/greeting -m 20
   await "silo-[!${1#silo-}]" primary
   quietly up --wait
   await_health

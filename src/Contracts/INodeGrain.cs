@@ -66,10 +66,6 @@ public interface INodeGrain : IGrainWithStringKey, INodeEntries
     [Alias("ExchangeCommandChunk")]
     Task<Chunk> ExchangeCommandChunkAsync(Chunk chunk);
 
-    /// <summary>Deletes the keys with a prefix.</summary>
-    [Alias("Delete")]
-    Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request);
-
     /// <summary>Reads the change feed. Waits a while for the first change.</summary>
     [Alias("ReadChanges")]
     Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query);

@@ -104,13 +104,13 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
             return result;
         }
 
-        async Task<WriteResult> SendAsync(NodeGrains node, WriteRequest attempt)
+        async Task<WriteResult> SendAsync(NodeGrains node)
         {
             try
             {
-                return attempt.IsChunked
-                    ? await CallInChunksAsync<WriteResult>(node, attempt)
-                    : await node.Data.WriteAsync(attempt, cancellationToken);
+                return request.IsChunked
+                    ? await CallInChunksAsync<WriteResult>(node, request)
+                    : await node.Data.WriteAsync(request, cancellationToken);
             }
             catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
             {
@@ -132,26 +132,6 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
             timeout: request.IsLarge ? CallTimeouts.LargeCommand : GatewayTimeouts.Call
         );
         return call.Reply ?? Refusal.Unavailable(_router.NoAnswerReason);
-    }
-
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete request,
-        CancellationToken cancellationToken = default
-    )
-    {
-        var call = await _router.SendOnceAsync(Destination.Primary, node => node.Data.DeleteAsync(request));
-        if (call.Reply is not { } result)
-        {
-            WriteResult failure = _router.FailedWrite(call.Outcome);
-            return new PrefixDeleteResult(failure.Outcome, Deleted: 0, HasMore: true, failure.Node, failure.Detail);
-        }
-
-        if (result.DeletedRange is { } deleted && _localCache is not null)
-        {
-            await _localCache.OnDeletedAsync(deleted, result.Last);
-        }
-
-        return result;
     }
 
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>

@@ -79,7 +79,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     /// </summary>
     public WriteResult? RefusalIfTooLarge(WriteRequest request, string node)
     {
-        bool isTooLarge = request is Transaction transaction
+        bool isTooLarge = request.ListTransactions() is [var transaction]
             ? transaction.Operations.Any(write => write.Value?.Length > maxValueBytes)
                 || transaction.Conditions.Any(condition => condition.Value?.Length > maxValueBytes)
             : request.SizeBytes > maxValueBytes + (SizeFactor * MaxArgumentBytes(request));
@@ -119,11 +119,14 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             throw new ArgumentException("the idempotency token is not valid");
         }
 
-        if (request is Transaction transaction)
+        Transaction[] transactions = request.ListTransactions();
+        Array.ForEach(transactions, CheckTransaction);
+        if (transactions.Length > 1 && transactions.Sum(TransactionGroup.ShareOf) > Write.LargeWriteBytes)
         {
-            CheckTransaction(transaction);
+            throw new ArgumentException("the group of transactions is too large");
         }
-        else if (!IsValid((CommandRequest)request))
+
+        if (request is CommandRequest commands && !IsValid(commands))
         {
             throw new ArgumentException("the commands are not valid");
         }

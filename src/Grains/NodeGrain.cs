@@ -87,9 +87,6 @@ internal sealed class NodeGrain(Node node, GatewayRequests gatewayRequests, Seri
     public Task<Reply<MessageReply>> CallBrokerAsync(MessageRequest request) =>
         node.EnsureServing().CallBrokerAsync(request).AsTask();
 
-    public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) =>
-        node.EnsureServing().DeleteAsync(request).AsTask();
-
     public Task<Reply<ChangesResult>> ReadChangesAsync(ChangesQuery query) =>
         node.EnsureServing().ReadChangesAsync(query).AsTask();
 

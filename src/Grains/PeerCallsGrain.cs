@@ -20,9 +20,6 @@ internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
     public Task<WriteReply> WriteAsync(ForwardedWrite request, CancellationToken cancellationToken) =>
         Target.Primary.WriteAsync(request, cancellationToken);
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
-        Target.Primary.DeletePrefixPageAsync(request);
-
     public Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) => Target.Primary.QueryAsync(request);
 
     public Task<Reply<Entry?[]>> ReadSnapshotAsync(MultiGetRequest query)

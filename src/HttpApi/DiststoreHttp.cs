@@ -10,6 +10,7 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.HttpApi.Settings;
 using Diststore.Server.Access;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Hosting;
@@ -20,6 +21,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.HttpApi;
@@ -60,7 +62,18 @@ public static class DiststoreHttp
     {
         services.AddSingleton(options);
         services.AddOptions<KestrelServerOptions>().Configure<ServerOptions>(SetLimits);
+        services.AddSingleton(static provider => new ClusterCalls(
+            provider.GetRequiredService<IDiststore>(),
+            provider.GetRequiredService<ServerOptions>().WaitTimes,
+            provider.GetRequiredService<TimeProvider>(),
+            provider.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
+        ));
+        services.AddSingleton(static provider => new TransactionSender(
+            provider.GetRequiredService<ClusterCalls>(),
+            Random.Shared
+        ));
         services.AddSingleton<IdempotentWriter>();
+        services.AddSingleton<PrefixDeleter>();
         services.AddSingleton<HttpInstruments>();
         services.AddRoutingCore();
         services.AddSingleton<ExactMatcherPolicy>();

@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using Diststore.Core.Concurrency;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Connections;

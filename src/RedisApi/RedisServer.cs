@@ -8,6 +8,7 @@ using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Access;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Hosting;
@@ -86,7 +87,7 @@ public static class RedisServer
             services.GetRequiredService<IDiststore>(),
             services.GetRequiredService<IMessageBus>(),
             services.GetService<IRedisLocator>(),
-            new WaitTimes(redis.FailoverTimeout.Value, redis.MaxCommandTime.Value),
+            server.WaitTimes,
             services.GetRequiredService<TimeProvider>(),
             Random.Shared,
             services.GetRequiredService<ILogger<RedisServices>>(),

@@ -87,7 +87,7 @@ public sealed class MemoryStore : IStore
     public long? RecentFreeBytes => null;
 
     /// <inheritdoc/>
-    public DiskSpace RecentSpace => DiskSpace.Enough;
+    public DiskSpace RecentSpace { get; set; } = DiskSpace.Enough;
 
     /// <inheritdoc/>
     public DiskNeeds RecentNeeds => default;

@@ -16,7 +16,7 @@ internal static class SettingBounds
         ("Cluster:Port", "1", "65535"),
         ("Redis:Port", "0", "65535"),
         ("Redis:LocalCachePort", "0", "65535"),
-        ("Redis:FailoverTimeout", "00:00:03", "00:00:30"),
+        ("Limits:FailoverTimeout", "00:00:03", "00:00:30"),
         ("Redis:MaxCommandTime", "00:00:00", "00:01:00"),
         ("Redis:MaxCommandBytes", "16 MiB", "128 MiB"),
         ("Data:MaxBytes", "0", "9223372036854775807"),

@@ -47,8 +47,6 @@ internal sealed class FakePair : ITransport
     /// <summary>Snapshots are answered after this task.</summary>
     public Task SnapshotGate { get; set; } = Task.CompletedTask;
 
-    public Func<PrefixDeleteRequest, PrefixDeleteReply>? OnDelete { get; set; }
-
     public Func<ForwardedWrite, WriteReply>? OnWrite { get; set; }
 
     public Func<ConfirmRequest, Task<MasterReply>>? OnConfirm { get; set; }
@@ -113,7 +111,6 @@ internal sealed class FakePair : ITransport
                 nameof(ISyncSource.StartStreamAsync) => Task.FromException<Reply<bool>>(new TimeoutException()),
                 nameof(IPrimary.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
                 nameof(IPrimary.ReadSnapshotAsync) => ReadSnapshotAsync(args),
-                nameof(IPrimary.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
                 nameof(IPeer.FetchAsync) => Fetch((FetchRequest[])args![0]!),
                 nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
                 nameof(IPrimary.FindInLogAsync) => Task.FromResult(new Reply<LogPresence>(LogPresence.Contained)),

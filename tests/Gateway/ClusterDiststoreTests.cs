@@ -98,39 +98,6 @@ public sealed class ClusterDiststoreTests
         Assert.Empty((await nodes.Store.ReadManyAsync(new MultiGetRequest([], strong))).Entries);
     }
 
-    [Theory]
-    [InlineData(WriteOutcome.Created, WriteOutcome.Created)]
-    [InlineData(WriteOutcome.Unavailable, WriteOutcome.Unknown)]
-    [InlineData(WriteOutcome.PositionExpired, WriteOutcome.Unknown)]
-    [InlineData(WriteOutcome.OverQuota, WriteOutcome.Unknown)]
-    public async Task A_write_with_a_token_is_repeated_and_a_refusal_leaves_it_unknown(
-        WriteOutcome second,
-        WriteOutcome expected
-    )
-    {
-        var nodes = new FakeNodes("a", "b");
-        WriteRequest? repeated = null;
-        nodes["b"].Answer = (_, arguments) =>
-        {
-            repeated = (WriteRequest)arguments[0]!;
-            return new WriteResult(second, default, "b");
-        };
-        var token = new IdempotencyToken("record", [], Position: new CommittedPosition(Guid.Empty, 1));
-        Task<WriteResult> write = nodes
-            .Store.WriteAsync(Transaction.Of(SomeWrite) with { IdempotencyToken = token })
-            .AsTask();
-
-        nodes.Drop("a");
-        await Eventually.TrueAsync("the write ends", () =>
-        {
-            nodes.Time.FireAll(NodeContext.RetryPause);
-            return Task.FromResult(write.IsCompleted);
-        });
-
-        Assert.Equal(expected, (await write).Outcome);
-        Assert.Equal(token with { Attempt = Attempt.Repeat }, repeated!.IdempotencyToken);
-    }
-
     [Fact]
     public void A_node_is_used_only_after_its_start_and_preferred_only_while_it_is_healthy()
     {

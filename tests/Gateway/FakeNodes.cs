@@ -37,7 +37,7 @@ internal sealed class FakeNodes : IGatewayTransport<NodeGrains>
         SynchronizationContext.SetSynchronizationContext(null);
         _names = names;
         Pool = new NodePool<NodeGrains>(this, settings.Configuration.Adopt, Time, new Random(1), NullLogger.Instance);
-        var router = new Router<NodeGrains>(Pool, Time, NullLogger<Router<NodeGrains>>.Instance);
+        var router = new Router<NodeGrains>(Pool, NullLogger<Router<NodeGrains>>.Instance);
         var limiters = new CallLimiters(Time);
         Cache = GatewayCache.Of(settings, Time);
         Store = new ClusterDiststore(Pool, router, limiters, Cache, serializer: null!, Time);

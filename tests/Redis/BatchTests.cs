@@ -326,7 +326,7 @@ public sealed class BatchTests : IDisposable
     {
         CommandRequest pipeline = Pipeline("EVAL redis.call('set','key','x') 0");
 
-        Assert.Empty(Evaluate(pipeline.AfterUnknownOutcome())[0].Evaluation!.Pipelines!);
+        Assert.Empty(Evaluate(pipeline.As(Attempt.Fence))[0].Evaluation!.Pipelines!);
         Assert.Empty(Evaluate(pipeline)[0].Evaluation!.Pipelines!);
         Assert.DoesNotContain("key", _entries.Keys);
     }

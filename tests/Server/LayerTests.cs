@@ -74,7 +74,7 @@ public sealed partial class LayerTests
 
     private static readonly string[][] ServerLayers =
     [
-        ["Formats", "Limits"],
+        ["Formats", "Limits", "Calls"],
         ["Access"],
         ["Settings"],
         ["Connections"],

@@ -9,6 +9,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Diststore.Silo.Hosting;
 using Diststore.Silo.Settings;
 using Diststore.Tests.Common;
@@ -51,10 +52,10 @@ public sealed class TimeoutRelationTests
     }
 
     [Theory]
-    [MemberData(nameof(EndsOf), "Redis:FailoverTimeout")]
+    [MemberData(nameof(EndsOf), "Limits:FailoverTimeout")]
     public void A_pop_is_extended_before_its_elements_return(string setting)
     {
-        var times = new WaitTimes(Read(setting).Redis.FailoverTimeout.Value, MaxCommandTime: default);
+        var times = new WaitTimes(Read(setting).Limits.FailoverTimeout.Value, MaxCommandTime: default);
         AssertShorter(times.PopExtension + times.FailoverTimeout, times.VisibilityTimeout);
     }
 

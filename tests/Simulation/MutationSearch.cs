@@ -103,6 +103,8 @@ internal static class MutationSearch
                 new SimCluster(seed).RunCollections(faults),
             "NoUnackedPops" or "UnknownPopIsNil" => () => new SimCluster(seed).RunQueues(faults),
             "CommandsRepeatTwice" or "QuerySkipsLease" => () => new SimCluster(seed).RunCommands(faults),
+            "WriteRepeatsWithoutToken" or "FenceIsSkipped" => () => FailoverScenarios.RunSingleFault(seed),
+            "PlainWriteOvertakes" => () => FailoverScenarios.RunRandomFaults(seed),
             "CommandsDoNotWait" or "MessagesNotReplicated" or "LostScriptFails" => () =>
                 FailoverScenarios.RunSingleFault(seed),
             "LimpIgnoresFsync" or "SteppedDownReturns" => () => new LimpScenario(seed).RunSlowDisk(),
@@ -140,7 +142,7 @@ internal static class MutationSearch
             rollsBackDisk ? SimFaults.RollbackDuration : faults,
             bankClients: name is "SplitTransaction" or "SnapshotKeyByKey" ? SimCluster.BankClientCount : 0,
             localClients: 0,
-            gatewayClients: name == "GatewayRepeatsWithoutKey" ? 4 : 0
+            gatewayClients: 0
         );
     }
 }

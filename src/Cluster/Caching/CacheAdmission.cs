@@ -1,6 +1,5 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Caching;
 
@@ -18,15 +17,11 @@ internal sealed class CacheAdmission(CacheTable table)
     /// <summary>The maximum total length of their keys, in characters of two bytes.</summary>
     internal const int MaxCharacters = 2 << 20;
 
-    /// <summary>The maximum number of remembered deletes by prefix.</summary>
-    internal const int MaxDeletes = 64;
-
     // The latest version of each key in _changes, including the changes from invalidation datagrams. Such a datagram
     // announces a change before a poll reports it. If the announced version were not remembered here, an older value
     // that arrives after the datagram would be served until the next poll.
     private readonly Dictionary<string, LogPosition> _latestVersions = [];
     private readonly Queue<ChangedKey> _changes = new();
-    private readonly Queue<DeletedKeys> _deletes = new();
     private int _characters; // of all keys in _changes
     private long _remembersAllAfterSequence; // _changes has every change with a higher sequence
     private LogPosition _unknownChangesThrough; // see OnUnknownChanges
@@ -79,13 +74,8 @@ internal sealed class CacheAdmission(CacheTable table)
             return true;
         }
 
-        // A delete leaves an absence valid. But a change that is no longer remembered may have created the key.
-        if (entry.IsTombstone)
-        {
-            return entry.Version.Sequence < Math.Max(_remembersAllAfterSequence, _minAbsenceSequence);
-        }
-
-        return _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Contains(entry.Key));
+        // A change that is no longer remembered may have created the key.
+        return entry.IsTombstone && entry.Version.Sequence < Math.Max(_remembersAllAfterSequence, _minAbsenceSequence);
     }
 
     /// <summary>Records a change. Removes an older cached entry, and rejects older entries that arrive later.</summary>
@@ -133,19 +123,6 @@ internal sealed class CacheAdmission(CacheTable table)
     }
 
     /// <summary>
-    /// Records a delete by prefix, to reject older entries that arrive later. The caller removes the cached entries.
-    /// </summary>
-    public void OnDeleted(DeletedKeys deleted)
-    {
-        if (_deletes.Count >= MaxDeletes)
-        {
-            _deletes.Dequeue();
-        }
-
-        _deletes.Enqueue(deleted);
-    }
-
-    /// <summary>
     /// Removes the entries that a page of changes names, and moves <see cref="CompleteThrough"/> to the end of the
     /// page. If the page does not continue the known changes, removes all entries instead. Returns true if all entries
     /// were removed.
@@ -177,7 +154,6 @@ internal sealed class CacheAdmission(CacheTable table)
         _latestVersions.Clear();
         _changes.Clear();
         _characters = 0;
-        _deletes.Clear();
         _minAbsenceSequence = 0;
         CompleteThrough = null;
     }

@@ -18,8 +18,6 @@ namespace Diststore.Cluster.Caching;
 /// </summary>
 internal sealed class LocalCache
 {
-    private const int MaxKeysPerYield = 10_000; // keys that OnDeletedAsync checks before it yields
-
     private readonly Lock _lock = new();
     private readonly TimeProvider _time;
     private readonly CacheTable _table; // written under _lock
@@ -132,47 +130,6 @@ internal sealed class LocalCache
         return TryAdd(entry, origin.Timeline, origin.CompleteThrough, result.RemainingTimeToLive);
     }
 
-    /// <summary>Invalidates the keys that this process has deleted by prefix.</summary>
-    /// <param name="deleted">
-    /// The keys. <see cref="DeletedKeys.DeletedThrough"/> is the log position at which the prefix delete began. An
-    /// entry with a higher version stays, because its key may have been written again.
-    /// </param>
-    /// <param name="endOfDeletes">
-    /// The log position at which the prefix delete ended, so it includes all tombstones. If the cache is already
-    /// current through that position, the poller has removed the entries, and no scan is needed.
-    /// </param>
-    public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition endOfDeletes)
-    {
-        lock (_lock)
-        {
-            _admission.OnDeleted(deleted);
-            if (_state.CompleteThrough >= endOfDeletes)
-            {
-                return;
-            }
-        }
-
-        // DropOlderThan keeps an entry with exactly the given version, but an entry at DeletedThrough must go too.
-        var oldestSurvivingVersion = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
-        int checkedKeys = 0;
-        foreach (string key in _table.Keys)
-        {
-            if (deleted.Contains(key))
-            {
-                lock (_lock)
-                {
-                    _table.DropOlderThan(key, oldestSurvivingVersion);
-                }
-            }
-
-            checkedKeys++;
-            if (checkedKeys % MaxKeysPerYield == 0)
-            {
-                await Task.Yield();
-            }
-        }
-    }
-
     /// <inheritdoc cref="CacheAdmission.IsSuperseded"/>
     public bool IsSuperseded(Entry entry)
     {
@@ -224,6 +181,16 @@ internal sealed class LocalCache
     /// </summary>
     public void OnWritten(WriteRequest request, in WriteResult result, TimeSpan elapsed)
     {
+        if (request is TransactionGroup group)
+        {
+            for (int i = 0; result.OfTransaction(i) is { } own; i++)
+            {
+                OnWritten(group.Transactions[i], own, elapsed);
+            }
+
+            return;
+        }
+
         if (result is { Outcome: WriteOutcome.ConditionFailed, Committed: { } committed })
         {
             lock (_lock)

@@ -54,7 +54,6 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly PrimaryClient _primaryClient; // thread-safe
     private readonly PrimaryLocator _locator;
     private readonly WritePath _writes;
-    private readonly PrefixDeletes _prefixDeletes;
     private readonly PeriodicCleanup _cleanup;
     private readonly DamagedStoreRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
@@ -135,7 +134,6 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
         // Writes.
         _writes = new WritePath(_context, _roleManager, _locator, _primaryClient, _observer);
-        _prefixDeletes = new PrefixDeletes(_context, _roleManager, _locator, _observer, _poller, _primaryClient);
 
         // Upkeep, operators and other nodes.
         _cleanup = new PeriodicCleanup(_context, _roleManager, cache);
@@ -327,19 +325,6 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         request.IsLarge
             ? _primaryClient.AskAsync(primary => primary.QueryAsync(request), CallTimeouts.LargeCommand, request)
             : _primaryClient.AskAsync(primary => primary.QueryAsync(request), _locator.Timeout);
-
-    /// <inheritdoc/>
-    public ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete asked,
-        CancellationToken cancellationToken = default
-    ) =>
-        new(
-            _activeRequests.ServeAsync(
-                () => _prefixDeletes.DeleteAsync(asked),
-                _prefixDeletes.WhenStopped,
-                cancellationToken
-            )
-        );
 
     /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>

@@ -121,8 +121,11 @@ internal sealed class NodeInstruments
             WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.Conflict => RefusedOnEvaluationTag,
             WriteOutcome.OverQuota or WriteOutcome.TooLarge or WriteOutcome.IdempotencyKeyReused =>
                 RefusedOnEvaluationTag,
-            WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.PositionExpired =>
-                MayBeRetriedTag,
+            WriteOutcome.NotPrimary
+            or WriteOutcome.Busy
+            or WriteOutcome.Unavailable
+            or WriteOutcome.PositionExpired
+            or WriteOutcome.RecordsScarce => MayBeRetriedTag,
             _ => UnknownTag,
         };
 

@@ -47,12 +47,6 @@ public interface IDiststore
     /// </summary>
     ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request);
 
-    /// <summary>
-    /// Deletes keys by prefix, in limited batches. Keys that are written meanwhile may be deleted or stay. The
-    /// result says whether keys remain.
-    /// </summary>
-    ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default);
-
     /// <summary>Lists the primary's keys, in the order of their UTF-8 bytes.</summary>
     ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default);
 

@@ -5,13 +5,14 @@ using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
+using Diststore.Server.Calls;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>GET /v1/kv/{key}</c>: returns the raw value with its media type.</summary>
-internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
+internal sealed class KeyRoutes(ClusterCalls cluster, ServerOptions options)
 {
     private readonly ReadResponseWriter _responses = new(options);
 
@@ -39,7 +40,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
             return ReadConditionallyAsync(context, key, readOptions, condition);
         }
 
-        return _responses.WriteAsync(context, diststore.GetAsync(key, readOptions));
+        return _responses.WriteAsync(context, cluster.GetAsync(key, readOptions, context.GetClient()));
     }
 
     private async Task ReadConditionallyAsync(
@@ -49,7 +50,7 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
         Condition condition
     )
     {
-        ReadResult result = await diststore.GetAsync(key, readOptions);
+        ReadResult result = await cluster.GetAsync(key, readOptions, context.GetClient());
         LogPosition? version = result.Entry?.Version;
 
         // Conditions apply only to an entry that was found (RFC 9110, section 13.2.1).

@@ -8,12 +8,13 @@ using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Redis.Commands;
+using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>GET /v1/kv</c>: lists the cluster's keys page by page.</summary>
-internal sealed class ListRoutes(IDiststore diststore)
+internal sealed class ListRoutes(ClusterCalls cluster)
 {
     private const int DefaultLimit = 100;
 
@@ -134,7 +135,7 @@ internal sealed class ListRoutes(IDiststore diststore)
 
     private async Task ListAsync(HttpContext context, ListQuery query, byte[]? pattern)
     {
-        Reply<ListResult> reply = await diststore.ListAsync(query, context.RequestAborted);
+        Reply<ListResult> reply = await cluster.ListAsync(query, context.GetClient());
         if (reply.IsRefused)
         {
             await Problems.WriteAsync(context, ApiProblem.OfRead(reply.Refusal, reply.Node));

@@ -6,6 +6,7 @@ using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Server.Settings;
@@ -14,7 +15,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>POST /v1/read</c>: reads many keys.</summary>
-internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats stats, ServerOptions options)
+internal sealed class MultiGetRoutes(ClusterCalls cluster, RequestStats stats, ServerOptions options)
 {
     // The size of the JSON around the entries.
     private const int ResponseOverheadBytes = 64;
@@ -72,7 +73,7 @@ internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats stats, S
             stats.OnManyKeysRead(connection.Stats, query.Keys);
         }
 
-        MultiGetResult result = await diststore.ReadManyAsync(query, context.RequestAborted);
+        MultiGetResult result = await cluster.ReadManyAsync(query, context.GetClient());
 
         // "Found" means here that the whole read has succeeded, even if some keys do not exist.
         if (result.Read.Outcome != ReadOutcome.Found)

@@ -6,6 +6,7 @@ using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
+using Diststore.Server.Calls;
 using Diststore.Server.Limits;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
@@ -18,7 +19,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// change local-only entries, which are not replicated.
 /// </summary>
 internal sealed class PlainRoutes(
-    IDiststore diststore,
+    ClusterCalls cluster,
     IdempotentWriter writer,
     ILocalEntries localEntries,
     ServerOptions options
@@ -45,7 +46,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        return _responses.WriteAsync(context, diststore.GetAsync(key, readOptions));
+        return _responses.WriteAsync(context, cluster.GetAsync(key, readOptions, context.GetClient()));
     }
 
     /// <summary>Handles <c>GET /getlocal/{key}</c>.</summary>

@@ -1,18 +1,17 @@
-using System.Globalization;
-using Diststore.Core.Model;
-using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
+using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>DELETE /v1/kv</c>: deletes all keys, or those with a prefix, in bounded batches.</summary>
-internal sealed class PrefixDeleteRoutes(IDiststore diststore)
+internal sealed class PrefixDeleteRoutes(PrefixDeleter deleter)
 {
     private const int DefaultLimit = 10_000;
+    private const int MaxLimit = 100_000;
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -31,19 +30,19 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         problem = ProblemWithSelection(prefix, all: parameters[1]);
         if (
             problem is not null
-            || !LimitParameter.TryParse(parameters[2], DefaultLimit, PrefixDelete.MaxLimit, out int limit, out problem)
+            || !LimitParameter.TryParse(parameters[2], DefaultLimit, MaxLimit, out int limit, out problem)
         )
         {
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        var delete = new PrefixDelete(prefix ?? "", limit);
-        if (RequestAccess.ProblemWithDeletion(context, delete.Prefix) is { } denied)
+        prefix ??= "";
+        if (RequestAccess.ProblemWithDeletion(context, prefix) is { } denied)
         {
             return Problems.WriteAsync(context, denied);
         }
 
-        return DeleteAsync(context, delete);
+        return DeleteAsync(context, prefix, limit);
     }
 
     // A request deletes all keys only with all=yes, and never because its prefix is empty.
@@ -67,44 +66,17 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         return prefix.Contains('\0') ? "the prefix contains NUL" : null;
     }
 
-    private async Task DeleteAsync(HttpContext context, PrefixDelete delete)
+    private async Task DeleteAsync(HttpContext context, string prefix, int limit)
     {
-        PrefixDeleteResult result = await diststore.DeleteAsync(delete, context.RequestAborted);
-        if (result.Outcome != WriteOutcome.Done)
-        {
-            await Problems.WriteAsync(context, ToProblem(result));
-            return;
-        }
-
-        // No delete of this request has a higher sequence. The client can send this sequence as Diststore-Min-Sequence,
-        // so that a later read reflects the deletes.
-        long sequence = result.Last.Sequence;
-        if (sequence > 0)
-        {
-            context.Response.Headers[KnownHeaders.Sequence] = sequence.ToString(CultureInfo.InvariantCulture);
-        }
-
-        byte[] body = JsonText.Serialize(new DeleteResponse(result.Deleted, result.HasMore));
-        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, result.Node);
+        PrefixDeleteResult done = await deleter.DeleteAsync(
+            prefix,
+            limit,
+            context.GetClientGroup(),
+            context.RequestAborted
+        );
+        byte[] body = JsonText.Serialize(new DeleteResponse(done.Deleted, done.HasMore));
+        await ResponseWriter.WriteAsync(context, done.Result, requestedNode: null, (_, _) =>
+            ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, done.Result.Node)
+        );
     }
-
-    private static ApiProblem ToProblem(PrefixDeleteResult result) =>
-        result.Outcome switch
-        {
-            WriteOutcome.Unavailable => ApiProblem.Unavailable(
-                ProblemType.NothingDone,
-                result.Detail ?? "nothing was deleted: no master accepts writes now",
-                result.Node
-            ),
-            WriteOutcome.Busy => ApiProblem.Unavailable(
-                ProblemType.Busy,
-                result.Detail ?? "too many deletions are running",
-                result.Node
-            ),
-            _ => ApiProblem.Unavailable(
-                ProblemType.OutcomeUnknown,
-                $"the outcome is unknown: {result.Detail ?? "the response was lost"}",
-                result.Node
-            ),
-        };
 }

@@ -4,6 +4,8 @@ using System.Runtime.InteropServices;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Routing;
+using Diststore.Server.Access;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
@@ -109,6 +111,13 @@ internal static class ResponseWriter
     /// <summary>Returns the account of a request's connection. Its bytes are released when the request ends.</summary>
     public static ClientAccount GetAccount(this HttpContext context) =>
         context.Features.GetRequiredFeature<TrackedConnection>().Account;
+
+    /// <summary>Returns the client of a request that may wait for the cluster.</summary>
+    public static CancellableClient GetClient(this HttpContext context) => new(context.RequestAborted);
+
+    /// <summary>Returns the client group of a request, see <see cref="AbandonedWrites"/>.</summary>
+    public static object GetClientGroup(this HttpContext context) =>
+        (TokenPrincipal.NameOf(context), context.Connection.RemoteIpAddress);
 
     private static ApiProblem ToProblem(HttpContext context, in WriteResult result) =>
         result.Outcome switch

@@ -1,5 +1,3 @@
-using Diststore.Core.Concurrency;
-
 namespace Diststore.RedisApi.Cluster;
 
 /// <summary>
@@ -12,7 +10,6 @@ internal sealed class ClientGroup
 
     private readonly Lock _lock = new();
     private volatile string[] _masterNames = []; // written under _lock
-    private volatile Task _abandonedWrites = Task.CompletedTask; // written under _lock
 
     /// <summary>
     /// The last failure that a client has seen: LOADING, UNKNOWN, a connection that this process has closed, or a
@@ -26,29 +23,11 @@ internal sealed class ClientGroup
     /// </summary>
     public LastOccurrence LastForcedDisconnect { get; } = new();
 
-    /// <summary>Completes when no write of a closed connection can take effect any more.</summary>
-    public Task AbandonedWrites => _abandonedWrites;
-
     /// <summary>
     /// The latest master names for which the connections have asked Sentinel. Most clients ignore the events for other
     /// names.
     /// </summary>
     public string[] MasterNames => _masterNames;
-
-    public void AddAbandonedWrite(Task settled)
-    {
-        lock (_lock)
-        {
-            _abandonedWrites = settled.IsCompleted ? _abandonedWrites : AwaitBothAsync(_abandonedWrites, settled);
-        }
-
-        // A write that throws must not fail the writes of other connections.
-        static async Task AwaitBothAsync(Task first, Task second)
-        {
-            await first;
-            await second.IgnoreFailure();
-        }
-    }
 
     public void AddMasterName(string name)
     {

@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Cluster;
 
@@ -28,7 +29,7 @@ internal interface IPipelineClient
 /// group. Not thread-safe, except for <see cref="OnClosed"/>.
 /// </summary>
 internal sealed class ClientPipelines(
-    ClusterCalls cluster,
+    RedisCalls cluster,
     WriteSender writes,
     QuerySender queries,
     IPipelineClient client
@@ -55,8 +56,8 @@ internal sealed class ClientPipelines(
     /// <summary>True if the client has left a delayed command. Its further commands must not run.</summary>
     public bool IsAbandoned => Volatile.Read(ref _isAbandoned);
 
-    public CommandWait BeginWait(Command command) =>
-        command.IsQuery ? cluster.BeginRead(this) : writes.BeginWrite(this);
+    public RequestWait BeginWait(Command command) =>
+        command.IsQuery ? cluster.BeginRead(this) : writes.Calls.BeginWrite(this);
 
     /// <summary>Sends a pipeline. If its first command is a query, all must be.</summary>
     /// <param name="pipeline">The commands.</param>
@@ -64,7 +65,7 @@ internal sealed class ClientPipelines(
     /// <param name="isLarge">True for a large command.</param>
     public async ValueTask<PipelineOutcome> SendAsync(
         Command[] pipeline,
-        CommandWait? wait = null,
+        RequestWait? wait = null,
         bool isLarge = false
     )
     {
@@ -99,7 +100,7 @@ internal sealed class ClientPipelines(
     /// </summary>
     /// <param name="command">The command.</param>
     /// <param name="wait">The wait of both attempts; null to begin one for each.</param>
-    public async ValueTask<PipelineOutcome> SendWithLargeRetryAsync(Command command, CommandWait? wait = null)
+    public async ValueTask<PipelineOutcome> SendWithLargeRetryAsync(Command command, RequestWait? wait = null)
     {
         PipelineOutcome outcome = await SendAsync([command], wait);
         if (outcome.Result?.Results[0].IsOverLimit != true)
@@ -120,7 +121,7 @@ internal sealed class ClientPipelines(
     /// </summary>
     public async Task<PipelineResult> SendAloneAsync(Command command)
     {
-        CommandWait wait = BeginWait(command);
+        RequestWait wait = BeginWait(command);
         PipelineOutcome outcome;
         do
         {
@@ -139,7 +140,7 @@ internal sealed class ClientPipelines(
         TimeSpan waited = cluster.Time.GetElapsedTime(Volatile.Read(ref _lastWriteBegan));
         if (waited >= WaitTimes.MinClientTimeout || !_fencing.IsCompleted)
         {
-            client.Group.AddAbandonedWrite(settled);
+            writes.Calls.Abandoned.Add(client.Group, settled);
         }
 
         if (waited >= WaitTimes.DisconnectCheckDelay && !settled.IsCompleted)
@@ -190,9 +191,9 @@ internal sealed class ClientPipelines(
 
     // First waits for the writes in doubt of this connection, and of its group's closed connections. Otherwise one of
     // them could overwrite this one.
-    private async Task<PipelineOutcome> WriteInOrderAsync(Command[] pipeline, CommandWait wait, bool isLarge)
+    private async Task<PipelineOutcome> WriteInOrderAsync(Command[] pipeline, RequestWait wait, bool isLarge)
     {
-        Task groupWrites = client.Group.AbandonedWrites; // later, it could include this write
+        Task groupWrites = writes.Calls.Abandoned.Of(client.Group); // later, it could include this write
         if (!await wait.UntilAsync(_fencing) || !await wait.UntilAsync(groupWrites))
         {
             return PipelineOutcome.NotDone(wait);
@@ -217,7 +218,7 @@ internal sealed class ClientPipelines(
             return;
         }
 
-        client.Group.AddAbandonedWrite(SettleAsync());
+        writes.Calls.Abandoned.Add(client.Group, SettleAsync());
 
         // Workers often leave a blocking command or a read, and lose nothing by that.
         if (Blocked is null && _writing is not null)

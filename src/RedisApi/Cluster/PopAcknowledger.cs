@@ -3,6 +3,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Cluster;
 
@@ -16,7 +17,7 @@ internal sealed class PopAcknowledger
 
     private static readonly TimeSpan MaxStopTime = WaitTimes.AckDelayAtStop + TimeSpan.FromSeconds(1);
 
-    private readonly ClusterCalls _cluster;
+    private readonly RedisCalls _cluster;
     private readonly WriteSender _sender;
     private readonly Guid _processId;
     private readonly SingleFlight<bool> _sendingAcks;
@@ -30,7 +31,7 @@ internal sealed class PopAcknowledger
     private long _lastAttempt; // interlocked
     private int _undecided; // pops; interlocked
 
-    public PopAcknowledger(ClusterCalls cluster, WriteSender sender, Guid processId, CancellationToken stopping)
+    public PopAcknowledger(RedisCalls cluster, WriteSender sender, Guid processId, CancellationToken stopping)
     {
         Stopping = stopping;
         _cluster = cluster;
@@ -90,7 +91,7 @@ internal sealed class PopAcknowledger
         for (int left = waiting.Count; left > 0; )
         {
             Command[] pipeline = [.. waiting.Take(Math.Min(left, MaxPerPipeline))];
-            PipelineOutcome outcome = await _sender.SendAsync(pipeline, _sender.BeginWrite(client: null));
+            PipelineOutcome outcome = await _sender.SendAsync(pipeline, _sender.Calls.BeginWrite(client: null));
             if (outcome.Result is { } result)
             {
                 Array.ForEach(result.Results, reply => waiting.TryDequeue(out _));
@@ -104,7 +105,7 @@ internal sealed class PopAcknowledger
             else
             {
                 await Task.Delay(WaitTimes.RetryPause, _cluster.Time);
-                await _sender.Outages.Recovery;
+                await _sender.Calls.Outages.Recovery;
             }
         }
 

@@ -1,6 +1,7 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Cluster;
 
@@ -13,17 +14,17 @@ internal sealed class QuerySender
 
     private static readonly Refusal Unanswered = Refusal.Unavailable(ClusterCalls.NoAnswer);
 
-    private readonly ClusterCalls _cluster;
+    private readonly RedisCalls _cluster;
     private readonly int _maxValueBytes;
-    private readonly PipelineCoalescer _coalescer;
+    private readonly RequestCoalescer<Command[], RequestOutcome> _coalescer;
     private readonly ConcurrencyLimiter _slow;
     private readonly ConcurrencyLimiter _large;
 
-    public QuerySender(ClusterCalls cluster, int maxValueBytes)
+    public QuerySender(RedisCalls cluster, int maxValueBytes)
     {
         _cluster = cluster;
         _maxValueBytes = maxValueBytes;
-        _coalescer = new PipelineCoalescer(cluster.Time, SendRequestAsync);
+        _coalescer = new(cluster.Time, (pipelines, clients) => SendRequestAsync(new(pipelines), clients));
 
         // Each connection has one query at a time, so the limit for connections also bounds the waiting ones.
         _slow = new ConcurrencyLimiter(MaxSlowQueries, maxWaiting: int.MaxValue, cluster.Times.MaxWait, cluster.Time);
@@ -31,15 +32,20 @@ internal sealed class QuerySender
     }
 
     /// <summary>Sends a pipeline together with others. If it is too costly for that, sends it again alone.</summary>
-    public async Task<PipelineOutcome> SendAsync(Command[] pipeline, CommandWait wait)
+    public async Task<PipelineOutcome> SendAsync(Command[] pipeline, RequestWait wait)
     {
         while (await wait.BeginAttemptAsync())
         {
-            RequestOutcome outcome = await _coalescer.SendAsync(pipeline, wait, out int index);
+            RequestOutcome outcome = await _coalescer.SendAsync(
+                pipeline,
+                Command.SizeOf(pipeline),
+                wait,
+                out int index
+            );
             PipelineResult? result = outcome.Results.ElementAtOrDefault(index);
             if (result is { Results: [] })
             {
-                var slow = new PipelineRequest(pipeline, wait) { ExpectedCost = CommandLimits.Normal.Time };
+                var slow = new CommandRequest([pipeline], ExpectedCost: CommandLimits.Normal.Time);
                 return await SendInTurnAsync(_slow, slow, wait);
             }
 
@@ -53,31 +59,40 @@ internal sealed class QuerySender
             if (outcome.Refusal is not null)
             {
                 wait.OnFailed(outcome.Refusal);
-                return await RepeatAsync(new(pipeline, wait) { ExpectedCost = CommandRequest.MinCostAlone }, wait);
+                return await RepeatAsync(new([pipeline], ExpectedCost: CommandRequest.MinCostAlone), wait);
             }
         }
 
         return PipelineOutcome.NotDone(wait);
     }
 
-    public Task<PipelineOutcome> SendLargeAsync(Command command, CommandWait wait) =>
-        SendInTurnAsync(_large, new([command], wait) { IsLarge = true }, wait);
+    public Task<PipelineOutcome> SendLargeAsync(Command command, RequestWait wait) =>
+        SendInTurnAsync(
+            _large,
+            new(
+                [
+                    [command],
+                ],
+                IsLarge: true
+            ),
+            wait
+        );
 
     private Task<PipelineOutcome> SendInTurnAsync(
         ConcurrencyLimiter limiter,
-        PipelineRequest request,
-        CommandWait wait
+        CommandRequest request,
+        RequestWait wait
     ) =>
         limiter.RunAsync(
             () => RepeatAsync(request, wait),
             static () => new PipelineOutcome(Result: null, Failure.NothingDone("too many slow reads are waiting"))
         );
 
-    private async Task<PipelineOutcome> RepeatAsync(PipelineRequest request, CommandWait wait)
+    private async Task<PipelineOutcome> RepeatAsync(CommandRequest request, RequestWait wait)
     {
         while (await wait.BeginAttemptAsync())
         {
-            RequestOutcome outcome = await SendRequestAsync(request);
+            RequestOutcome outcome = await SendRequestAsync(request, new WaitingClients(wait));
             if (outcome.Refusal is null)
             {
                 return new PipelineOutcome(outcome.Results.FirstOrDefault(), outcome.Failure);
@@ -89,13 +104,11 @@ internal sealed class QuerySender
         return PipelineOutcome.NotDone(wait);
     }
 
-    private async Task<RequestOutcome> SendRequestAsync(PipelineRequest pipelines)
+    private async Task<RequestOutcome> SendRequestAsync(CommandRequest request, WaitingClients clients)
     {
-        CommandRequest request = pipelines.ToRequest(token: null, _maxValueBytes, _cluster.NeedsKeyReports);
-        var wait = new CommandWait(_cluster.Reads, pipelines, _cluster.Time.GetTimestamp())
-        {
-            IsUnlimited = request.IsLarge,
-        };
+        request = request with { MaxBytes = _maxValueBytes, NeedsKeyReports = _cluster.NeedsKeyReports };
+        RequestWait wait = _cluster.BeginRead(clients);
+        wait.IsUnlimited = request.IsLarge;
         return await wait.ResultOfAsync(_cluster.Store.QueryAsync(request), Unanswered) switch
         {
             { Value: { } results } => new RequestOutcome(results),

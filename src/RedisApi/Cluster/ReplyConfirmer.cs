@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Cluster;
 
@@ -19,7 +20,7 @@ internal sealed class ReplyConfirmer
     private readonly ConcurrentQueue<string> _recordKeys = new();
     private readonly SingleFlight<WriteResult> _sending;
 
-    public ReplyConfirmer(ClusterCalls cluster) => _sending = new(() => SendWaitingAsync(cluster));
+    public ReplyConfirmer(RedisCalls cluster) => _sending = new(() => SendWaitingAsync(cluster));
 
     /// <summary>Called with the results of a request. No client may need a further attempt of it.</summary>
     public void OnAnswered(IdempotencyToken token, PipelineResult[] pipelines)
@@ -36,7 +37,7 @@ internal sealed class ReplyConfirmer
 
     // A confirmation has no idempotency token, so it is accepted while the records are full. If it fails, the records
     // expire as usual.
-    private async Task<WriteResult> SendWaitingAsync(ClusterCalls cluster)
+    private async Task<WriteResult> SendWaitingAsync(RedisCalls cluster)
     {
         await Task.Delay(WaitTimes.CheckPeriod, cluster.Time);
         List<string> keys = [];

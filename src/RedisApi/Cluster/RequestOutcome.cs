@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Cluster;
 
@@ -24,7 +25,7 @@ internal sealed record RequestOutcome(PipelineResult[] Results, Failure? Failure
     /// </summary>
     public TimeSpan? LostWithPrimary { get; init; }
 
-    /// <summary>If messages are on their way, waits for them. See <see cref="ClusterCalls.DrainAsync"/>.</summary>
+    /// <summary>If messages are on their way, waits for them. See <see cref="RedisCalls.DrainAsync"/>.</summary>
     public Task<int[]?>? Receivers { get; init; }
 
     public static RequestOutcome Refused(string? reason) =>
@@ -38,5 +39,5 @@ internal sealed record RequestOutcome(PipelineResult[] Results, Failure? Failure
 internal readonly record struct PipelineOutcome(PipelineResult? Result, Failure? Failure = null, Task? Fencing = null)
 {
     /// <summary>Returns the outcome of a pipeline whose wait has ended before it was done.</summary>
-    public static PipelineOutcome NotDone(CommandWait wait) => new(Result: null, Failure.NothingDone(wait.Reason));
+    public static PipelineOutcome NotDone(RequestWait wait) => new(Result: null, Failure.NothingDone(wait.Reason));
 }

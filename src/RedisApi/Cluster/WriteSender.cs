@@ -5,58 +5,43 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis.Resp;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Cluster;
 
 /// <summary>Sends the pipelines that write, for all connections of a process. Thread-safe.</summary>
-/// <remarks>
-/// A request is sent once. If its answer is lost, it is <em>fenced</em>: the primary returns the results from the
-/// request's idempotency record, or makes sure that the request never runs. Each pipeline that was certainly not done
-/// then waits for a primary, and joins a new request.
-/// </remarks>
 internal sealed class WriteSender
 {
-    private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
-
-    // A fingerprint detects an idempotency key that is reused for another request. The idempotency keys of pipelines
-    // are random, so pipelines need no fingerprint.
-    private static readonly byte[] NoFingerprint = new byte[HashBytes];
-
-    private static readonly WriteResult Unanswered = new(WriteOutcome.Unknown, Version: default, Node: "");
-
     private static readonly Failure ScriptNotRepeated = Failure.NothingDone(
         "the primary has failed, and this script may be the cause, so it is not sent again"
     );
 
-    // A committed position from the replies to recent writes. Each new idempotency token carries this position.
-    private readonly RecentPosition _recentPosition;
-
-    private readonly ClusterCalls _cluster;
+    private readonly RedisCalls _cluster;
     private readonly Random _random;
     private readonly int _maxValueBytes;
-    private readonly PipelineCoalescer _coalescer;
+    private readonly RequestCoalescer<Command[], RequestOutcome> _coalescer;
     private readonly ReplyConfirmer _confirmer;
-    private volatile KnownPrimary? _primary; // the one that has answered last
 
     /// <param name="cluster">The cluster.</param>
     /// <param name="random">Creates idempotency tokens. Must be thread-safe if sessions run on several threads.</param>
     /// <param name="maxValueBytes">The maximum length of a value.</param>
-    public WriteSender(ClusterCalls cluster, Random random, int maxValueBytes)
+    public WriteSender(RedisCalls cluster, Random random, int maxValueBytes)
     {
         _cluster = cluster;
         _random = random;
         _maxValueBytes = maxValueBytes;
-        _recentPosition = new RecentPosition(Time);
         _confirmer = new ReplyConfirmer(cluster);
-        _coalescer = new PipelineCoalescer(Time, SendRequestAsync, new CommitDelay(Time));
-        Outages = new OutageMonitor(cluster, ProbeAsync);
+        _coalescer = new(
+            Time,
+            (pipelines, clients) => SendRequestAsync(new(pipelines), clients),
+            new CommitDelay(Time)
+        );
+        Calls = new WriteCalls(cluster, random);
     }
 
-    public OutageMonitor Outages { get; }
+    public WriteCalls Calls { get; }
 
     private TimeProvider Time => _cluster.Time;
-
-    public CommandWait BeginWrite(IWaitingClient? client) => new(Outages, client, Time.GetTimestamp());
 
     /// <summary>Returns a new <see cref="CommandRequest.ReservationId"/>.</summary>
     public Guid NewReservationId() => RandomIds.Create(_random);
@@ -76,7 +61,7 @@ internal sealed class WriteSender
     /// </param>
     public async Task<PipelineOutcome> SendAsync(
         Command[] pipeline,
-        CommandWait wait,
+        RequestWait wait,
         TimeSpan expectedCost = default,
         bool isLarge = false,
         Guid? reservationId = null
@@ -85,8 +70,7 @@ internal sealed class WriteSender
         int lostPrimaries = 0;
         while (await wait.BeginAttemptAsync())
         {
-            // The primary refuses a token without a position. So get one by a probe, and send the large command once.
-            if (isLarge && _recentPosition.Value is null && !await wait.UntilAsync(Outages.ProbeAsync()))
+            if (isLarge && !await Calls.WaitForPositionAsync(wait))
             {
                 break;
             }
@@ -95,17 +79,17 @@ internal sealed class WriteSender
             RequestOutcome outcome;
             if (isLarge || expectedCost > TimeSpan.Zero || reservationId is not null)
             {
-                var alone = new PipelineRequest(pipeline, wait)
-                {
-                    ExpectedCost = expectedCost,
-                    IsLarge = isLarge,
-                    ReservationId = reservationId,
-                };
-                outcome = await SendRequestAsync(alone);
+                var alone = new CommandRequest(
+                    [pipeline],
+                    ExpectedCost: expectedCost,
+                    IsLarge: isLarge,
+                    ReservationId: reservationId
+                );
+                outcome = await SendRequestAsync(alone, new WaitingClients(wait));
             }
             else
             {
-                outcome = await _coalescer.SendAsync(pipeline, wait, out index);
+                outcome = await _coalescer.SendAsync(pipeline, Command.SizeOf(pipeline), wait, out index);
             }
 
             if (outcome.Failure is not null)
@@ -151,7 +135,7 @@ internal sealed class WriteSender
     private static async ValueTask<PipelineResult> WithReceiversAsync(
         PipelineResult result,
         Task<int[]?>? draining,
-        CommandWait wait
+        RequestWait wait
     )
     {
         if (result.PublishedAt is null || !await wait.UntilAsync(draining!) || await draining! is not { } receivers)
@@ -173,42 +157,24 @@ internal sealed class WriteSender
                 : command;
     }
 
-    private async Task<RequestOutcome> SendRequestAsync(PipelineRequest pipelines)
+    private async Task<RequestOutcome> SendRequestAsync(CommandRequest request, WaitingClients clients)
     {
-        IdempotencyToken token = NewToken(_recentPosition.Value);
-        CommandRequest request = pipelines.ToRequest(token, _maxValueBytes, _cluster.NeedsKeyReports);
-        KnownPrimary? primaryBefore = _primary;
-        long sentAt = Time.GetTimestamp();
-        var wait = new CommandWait(Outages, pipelines, sentAt) { IsUnlimited = request.IsLarge };
-
-        // The write of a client that has gone must not take effect late. But a large one is never cancelled. Otherwise
-        // a client whose timeout is shorter than the command could never complete it.
-        using var abandoned = new CancellationTokenSource();
-        pipelines.OnAbandoned = abandoned.Cancel;
-        CancellationToken cancellation = request.IsLarge ? CancellationToken.None : abandoned.Token;
-        WriteResult result = await wait.ResultOfAsync(_cluster.Store.WriteAsync(request, cancellation), Unanswered);
-
-        // The primary refuses a token without a position, so such a request is never in doubt.
-        if (result.Outcome == WriteOutcome.Unknown && request.IdempotencyToken!.Position is not null)
+        request = request with
         {
-            wait = BeginWrite(pipelines);
-            Task<WriteResult> fencing = FenceAsync(request);
-            result = await wait.ResultOfAsync(new(fencing), Unanswered);
-            if (result.Outcome == WriteOutcome.Unknown)
-            {
-                return new RequestOutcome(Results: [], Failure.Unknown(wait.Reason)) { Fencing = fencing };
-            }
-
-            if (result.Outcome == WriteOutcome.PositionExpired)
-            {
-                return new RequestOutcome(Results: [], Failure.Unknown("the primary no longer remembers its outcome"));
-            }
-        }
-
-        OnAnswered(result);
+            IdempotencyToken = Calls.NewToken(),
+            MaxBytes = _maxValueBytes,
+            NeedsKeyReports = _cluster.NeedsKeyReports,
+        };
+        Guid? primaryBefore = Calls.LastPrimary;
+        long sentAt = Time.GetTimestamp();
+        (WriteResult result, Task? fencing) = await Calls.SendOnceAsync(request, clients);
         return result switch
         {
-            { Pipelines: [] } when result.Primary != primaryBefore?.Id => new RequestOutcome(Results: [])
+            { Outcome: WriteOutcome.Unknown } => new RequestOutcome(Results: [], Failure.Unknown(result.Detail!))
+            {
+                Fencing = fencing,
+            },
+            { Pipelines: [] } when result.Primary != primaryBefore => new RequestOutcome(Results: [])
             {
                 LostWithPrimary = Time.GetElapsedTime(sentAt),
             },
@@ -225,54 +191,4 @@ internal sealed class WriteSender
         LogPosition? publishedAt = Array.Find(results, static result => result.PublishedAt is not null)?.PublishedAt;
         return new RequestOutcome(results) { Receivers = publishedAt is { } at ? _cluster.DrainAsync(at) : null };
     }
-
-    // Goes on after the clients have given up, because their next writes wait for it. The fence keeps the position of
-    // the first attempt, by which the primary tells whether the idempotency record may have expired.
-    private async Task<WriteResult> FenceAsync(CommandRequest request)
-    {
-        WriteRequest fence = request.AfterUnknownOutcome();
-        while (!_cluster.HasStopped)
-        {
-            WriteResult result = await _cluster.Store.WriteAsync(fence);
-            if (result.Outcome is not (WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy))
-            {
-                return result;
-            }
-
-            Task probing = Outages.ProbeAsync();
-            await Task.Delay(WaitTimes.RetryPause, Time);
-            await probing;
-        }
-
-        return Unanswered;
-    }
-
-    // A primary that accepts writes answers a token without a position with its committed position, and writes nothing.
-    private async Task<ProbeFailure?> ProbeAsync()
-    {
-        WriteResult result = await _cluster.Store.WriteAsync(new CommandRequest([], NewToken(position: null)));
-        OnAnswered(result);
-        return result.Committed is null ? new ProbeFailure(result.Detail, result.Outcome == WriteOutcome.Busy) : null;
-    }
-
-    private void OnAnswered(in WriteResult result)
-    {
-        if (result.Committed is not null && result.Primary != _primary?.Id)
-        {
-            _primary = new KnownPrimary(result.Primary);
-        }
-
-        _recentPosition.Update(result);
-    }
-
-    private IdempotencyToken NewToken(CommittedPosition? position)
-    {
-        // Redis clients send no idempotency key. Random bytes stand in for the hash of an idempotency key.
-        Span<byte> hash = stackalloc byte[HashBytes];
-        _random.NextBytes(hash);
-        string recordKey = SystemKeys.IdempotencyRecord(hash);
-        return new IdempotencyToken(recordKey, NoFingerprint, IdempotencyToken.MaxShortLifetime, position);
-    }
-
-    private sealed record KnownPrimary(Guid Id);
 }

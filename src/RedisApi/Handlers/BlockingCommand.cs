@@ -7,6 +7,7 @@ using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Handlers;
 
@@ -80,7 +81,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
         }
 
         // If the command's timeout ends during a failover, the client gets the usual null reply, and no error.
-        OutageMonitor outages = command.IsQuery ? Services.Cluster.Reads : Services.Writes.Outages;
+        OutageMonitor outages = command.IsQuery ? Services.Cluster.Reads : Services.Writes.Calls.Outages;
         bool isOnlyPause = _failure is { IsNothingDone: true } && !outages.HasTimedOut;
         CommandContext.RequireNoError(isOnlyPause ? null : _failure?.Text);
         var timeout = new RespWriter(command.Protocol);

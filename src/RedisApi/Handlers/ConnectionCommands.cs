@@ -175,7 +175,7 @@ internal static class ConnectionCommands
             throw new CommandException(Errors.Arity("ping"));
         }
 
-        ClusterCalls cluster = session.Services.Cluster;
+        RedisCalls cluster = session.Services.Cluster;
         if (cluster.HasLostPrimary && !session.IsSubscribed && session.Multi is null)
         {
             string? reason = cluster.Store.NotReadyReason;

@@ -7,6 +7,7 @@ using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.RedisApi.Handlers;
@@ -23,7 +24,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
     private readonly long _began = session.Services.Cluster.Time.GetTimestamp();
     private bool _mayHaveDeleted;
 
-    private ClusterCalls Cluster => session.Services.Cluster;
+    private RedisCalls Cluster => session.Services.Cluster;
 
     private bool IsAbandoned =>
         Cluster.Time.GetElapsedTime(_began) >= WaitTimes.DisconnectCheckDelay && session.HasLeft();
@@ -116,7 +117,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
         );
         while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
         {
-            ListResult page = await Cluster.ListAsync(query, session.Pipelines);
+            ListResult page = await Cluster.ListOrThrowAsync(query, session.Pipelines);
             await DeletePageAsync(page);
             if (page.Next is null)
             {

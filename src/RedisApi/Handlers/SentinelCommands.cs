@@ -1,9 +1,11 @@
 using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Reads;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.PubSub;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using static Diststore.RedisApi.Sessions.SessionFlags;
 
 namespace Diststore.RedisApi.Handlers;
@@ -37,11 +39,8 @@ internal static class SentinelCommands
         if (!announcer.Locate().HasView)
         {
             // Any read starts an election.
-            await session.Services.Cluster.ReadManyAsync(
-                [PrimaryAnnouncer.DefaultName],
-                isStrong: true,
-                session.Pipelines
-            );
+            var read = new MultiGetRequest([PrimaryAnnouncer.DefaultName], new ReadOptions(IsStrong: true));
+            await session.Services.Cluster.ReadManyAsync(read, session.Pipelines);
         }
 
         RedisLocations locations = announcer.Locate();

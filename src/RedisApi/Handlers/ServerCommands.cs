@@ -79,7 +79,7 @@ internal static class ServerCommands
             arguments.Skip(1).All(static argument => Numbers.TryParse(argument, out long number) && number >= 0),
             Errors.NotAnInteger
         );
-        ListResult page = await session.Services.Cluster.ListAsync(ListQuery.OfTotals, session.Pipelines);
+        ListResult page = await session.Services.Cluster.ListOrThrowAsync(ListQuery.OfTotals, session.Pipelines);
         KeyTotals totals = page.Totals!;
 
         // WAITAOF counts the primary too.

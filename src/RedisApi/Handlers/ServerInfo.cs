@@ -37,7 +37,7 @@ internal sealed class ServerInfo(Session session)
         "Keyspace",
     ];
 
-    private readonly ClusterCalls _cluster = session.Services.Cluster;
+    private readonly RedisCalls _cluster = session.Services.Cluster;
     private readonly RedisCounters _counters = session.Services.Counters;
     private KeyTotals? _totals; // null without an answer of the primary
 

@@ -3,6 +3,7 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.PubSub;
 
@@ -11,7 +12,7 @@ namespace Diststore.RedisApi.PubSub;
 /// primary. Thread-safe, but only one loop may call <see cref="PollAsync"/>.
 /// </summary>
 [SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer needs no disposal.")]
-internal sealed class BrokerSession(ClusterCalls cluster, Guid id)
+internal sealed class BrokerSession(RedisCalls cluster, Guid id)
 {
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _opened = new();
@@ -52,7 +53,7 @@ internal sealed class BrokerSession(ClusterCalls cluster, Guid id)
     /// <param name="deliver">Delivers messages, and returns <see cref="MessageRequest.Receivers"/>.</param>
     public async Task<string?> PollAsync(Func<bool> wantsEvents, Func<Message[], int[]> deliver)
     {
-        CommandWait wait = cluster.BeginRead(client: null);
+        RequestWait wait = cluster.BeginRead(client: null);
         while (await wait.BeginAttemptAsync())
         {
             CancellationToken interrupt = BeginPoll();

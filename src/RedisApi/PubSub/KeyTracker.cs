@@ -7,6 +7,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.RedisApi.PubSub;
@@ -52,7 +53,7 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 /// <see cref="KeyReport"/> proves that the client knows the change. Without a proof, it always sends the invalidation.
 /// </remarks>
 internal sealed partial class KeyTracker(
-    ClusterCalls cluster,
+    RedisCalls cluster,
     PushMessages pushes,
     MessageRouter messages,
     Waiters waiters

@@ -5,6 +5,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.RedisApi.PubSub;
@@ -14,7 +15,7 @@ namespace Diststore.RedisApi.PubSub;
 /// fetches the messages of all channels. If it may have missed some, the router disconnects the subscribers.
 /// Thread-safe.
 /// </summary>
-internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages pushes, Random random)
+internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pushes, Random random)
 {
     // With up to this many patterns in the process, no subscriber is disconnected for slow matching.
     private const int MaxHarmlessPatterns = 32;
@@ -45,7 +46,7 @@ internal sealed partial class MessageRouter(ClusterCalls cluster, PushMessages p
         Mailbox mailbox,
         string[] names,
         SubscriptionKind kind,
-        CommandWait wait,
+        RequestWait wait,
         Action<string, int> confirm
     )
     {

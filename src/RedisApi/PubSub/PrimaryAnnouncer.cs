@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Health;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.RedisApi.PubSub;
@@ -9,7 +10,7 @@ namespace Diststore.RedisApi.PubSub;
 /// process accepts writes, so a null address stands for the one to which the client has connected. Thread-safe.
 /// </summary>
 internal sealed partial class PrimaryAnnouncer(
-    ClusterCalls cluster,
+    RedisCalls cluster,
     IRedisLocator? locator,
     MessageRouter messages,
     Func<IEnumerable<ClientGroup>> groups,

@@ -168,7 +168,7 @@ internal sealed class CommandQueue(Session session)
         // A single GET through the local cache can use the who-has query.
         if (!first.IsStrong && IsGet(first))
         {
-            ReadResult read = await Services.Cluster.GetAsync(first.Keys[0], session.Pipelines);
+            ReadResult read = await Services.Cluster.GetAsync(first.Keys[0], options: default, session.Pipelines);
             if (Accept(first, read))
             {
                 FinishGet(first, read.Entry);
@@ -179,7 +179,10 @@ internal sealed class CommandQueue(Session session)
 
         List<QueuedCommand> group = Collect(IsLocalRead, maxKeys: MaxCommandsAtOnce);
         string[] keys = group.Count == 1 ? first.Keys : KeysOf(group);
-        MultiGetResult result = await Services.Cluster.ReadManyAsync(keys, first.IsStrong, session.Pipelines);
+
+        // A strong read never uses the local cache. NoStore also keeps the read from filling it.
+        var request = new MultiGetRequest(keys, new ReadOptions(IsStrong: first.IsStrong, NoStore: first.IsStrong));
+        MultiGetResult result = await Services.Cluster.ReadManyAsync(request, session.Pipelines);
         if (!Accept(first, result.Read))
         {
             return;

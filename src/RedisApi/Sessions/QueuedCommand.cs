@@ -1,6 +1,7 @@
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 
 namespace Diststore.RedisApi.Sessions;
 
@@ -32,7 +33,7 @@ internal sealed class QueuedCommand(RespRequest request, CommandSpec? spec)
     public bool IsOverLimit { get; set; }
 
     /// <summary>Its wait for the cluster, if it has been sent as a large command.</summary>
-    public CommandWait? Wait { get; set; }
+    public RequestWait? Wait { get; set; }
 
     /// <summary>The result, if the command was executed.</summary>
     public CommandResult? Result { get; set; }

@@ -11,6 +11,7 @@ using Diststore.Redis;
 using Diststore.Redis.Commands;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.PubSub;
+using Diststore.Server.Calls;
 using Diststore.Server.Settings.Cluster;
 using Microsoft.Extensions.Logging;
 
@@ -43,7 +44,7 @@ internal sealed class RedisServices
         CancellationToken stopping = default
     )
     {
-        Cluster = new ClusterCalls(store, bus, times, time, logger, _closing.Token);
+        Cluster = new RedisCalls(store, bus, times, time, logger, _closing.Token);
         Writes = new WriteSender(Cluster, random, maxValueBytes);
         Queries = new QuerySender(Cluster, maxValueBytes);
         Pops = new PopAcknowledger(Cluster, Writes, processId: RandomIds.Create(random), stopping);
@@ -58,7 +59,7 @@ internal sealed class RedisServices
         stopping.Register(() => _ = CloseAfterPopsAsync());
     }
 
-    public ClusterCalls Cluster { get; }
+    public RedisCalls Cluster { get; }
 
     public WriteSender Writes { get; }
 

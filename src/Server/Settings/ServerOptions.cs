@@ -1,3 +1,4 @@
+using Diststore.Server.Calls;
 using Diststore.Server.Limits;
 using Diststore.Server.Settings.Cluster;
 using Diststore.Server.Settings.Sections;
@@ -20,6 +21,9 @@ public sealed class ServerOptions
 
     /// <summary>The setting <c>Limits:MaxConnections</c>, or less if the process lacks file descriptors.</summary>
     public int MaxConnections => Descriptors?.MaxConnections ?? Limits.MaxConnections;
+
+    /// <summary>The times for which requests wait for the cluster.</summary>
+    public WaitTimes WaitTimes => new(Limits.FailoverTimeout.Value, Redis.MaxCommandTime.Value);
 
     /// <summary>Becomes a service of the host.</summary>
     internal LimitsOptions Limits { get; init; } = new();

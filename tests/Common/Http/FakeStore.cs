@@ -173,10 +173,14 @@ internal sealed class FakeStore : IDiststore, ILocalEntries, IClusterAdmin, IClu
             );
     }
 
-    /// <summary>Finds no collection.</summary>
     // Finds no collection, and no queue. Only the query for queues names no key.
     public ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request)
     {
+        if (ReadFailure is { } failure)
+        {
+            return new(Refusal.Unavailable(failure.Detail ?? "no master answers"));
+        }
+
         byte[] reply = request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [];
         var result = new PipelineResult([new CommandResult(CommandStatus.Ok, reply)], Versions: []);
         return new(new Reply<PipelineResult[]>([result]));
@@ -184,17 +188,20 @@ internal sealed class FakeStore : IDiststore, ILocalEntries, IClusterAdmin, IClu
 
     public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {
-        var transaction = (Transaction)request;
         await Task.Yield();
-        Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
-        AskedTransaction = transaction;
-        Asked = transaction.Operations is [var only, ..] ? only : null;
+        foreach (Transaction transaction in request.ListTransactions())
+        {
+            Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
+            AskedTransaction = transaction;
+            Asked = transaction.Operations is [var only, ..] ? only : null;
+        }
+
         if (Write is { } fixedAnswer)
         {
             return fixedAnswer;
         }
 
-        var pending = new WaitingWrite(transaction, Instruments);
+        var pending = new WaitingWrite(request, Instruments);
         lock (_idempotencyRecords)
         {
             var newest = new Dictionary<string, KeyState>(StringComparer.Ordinal);
@@ -220,31 +227,6 @@ internal sealed class FakeStore : IDiststore, ILocalEntries, IClusterAdmin, IClu
 
         pending.AnswerAsEvaluated(View, new CommittedPosition(Guid.Empty, _sequence));
         return (await pending.Reply).Result with { Node = Name };
-    }
-
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete asked,
-        CancellationToken cancellationToken = default
-    )
-    {
-        string[] keys =
-        [
-            .. Replicated
-                .Keys.Where(key => key.StartsWith(asked.Prefix, StringComparison.Ordinal))
-                .Order(KeyOrder.Instance),
-        ];
-        foreach (string key in keys.Take(asked.Limit))
-        {
-            await this.WriteAsync(new Write(key, null), cancellationToken);
-        }
-
-        return new PrefixDeleteResult(
-            WriteOutcome.Done,
-            Math.Min(keys.Length, asked.Limit),
-            keys.Length > asked.Limit,
-            Name,
-            Last: new LogPosition(1, _sequence)
-        );
     }
 
     private void Take(Entry entry)
@@ -487,7 +469,11 @@ internal sealed class FakeStore : IDiststore, ILocalEntries, IClusterAdmin, IClu
     /// <summary>Whether writes are possible.</summary>
     public Availability Availability { get; set; } = Availability.Joined;
 
-    public TimeSpan TimeWithoutPrimary => TimeSpan.Zero;
+    /// <summary>A failure that a test has set has lasted for long, so requests do not wait for its end.</summary>
+    public TimeSpan TimeWithoutPrimary =>
+        ReadFailure is not null || Write is not null ? TimeSpan.FromHours(1) : default;
+
+    private ReadResult? ReadFailure => (Read ?? Many?.Read) is { } read && !MultiGetResult.IsKnown(read) ? read : null;
 
     public bool IsIsolated => false;
 

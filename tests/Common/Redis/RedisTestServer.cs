@@ -15,6 +15,7 @@ using Diststore.Redis.Commands.Collections;
 using Diststore.RedisApi;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
@@ -44,8 +45,7 @@ internal sealed class RedisTestServer(
     private static readonly TimeSpan UsualStopTime = TimeSpan.FromSeconds(1);
 
     /// <summary>The default times of the ports.</summary>
-    public static WaitTimes Times { get; } =
-        new(new RedisOptions().FailoverTimeout.Value, new RedisOptions().MaxCommandTime.Value);
+    public static WaitTimes Times { get; } = new ServerOptions().WaitTimes;
 
     public Node Node => node;
 

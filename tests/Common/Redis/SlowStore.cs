@@ -41,6 +41,9 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>Gets all requests but those without a position, such as probes.</summary>
     public Func<CommandRequest, Task<WriteResult>>? OnWrite { get; init; }
 
+    /// <summary>Gets the transactions and their groups.</summary>
+    public Func<WriteRequest, Task<WriteResult>>? OnTransactions { get; set; }
+
     public Func<CommandRequest, Task<Reply<PipelineResult[]>>>? OnQuery { get; init; }
 
     /// <summary>Called before each call that reads whole entries.</summary>
@@ -73,6 +76,11 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
         if (WriteRefusal is { } refusal)
         {
             return refusal;
+        }
+
+        if (OnTransactions is not null && request is not CommandRequest)
+        {
+            return await OnTransactions(request);
         }
 
         return OnWrite is null || request.IdempotencyToken is { Position: null }
@@ -108,11 +116,6 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
             ? new(MultiGetResult.Failed(refusal))
             : node.ReadManyAsync(query, cancellationToken);
     }
-
-    public ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete asked,
-        CancellationToken cancellationToken = default
-    ) => node.DeleteAsync(asked, cancellationToken);
 
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,

@@ -162,7 +162,7 @@ public sealed class DamageTests
     private static async Task<ProcessCluster> StartAsync()
     {
         ProcessCluster cluster = await ProcessCluster.StartAsync(
-            new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] }
+            new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache, HttpCalls.ShortWait] }
         );
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);

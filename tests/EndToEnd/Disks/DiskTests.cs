@@ -60,7 +60,7 @@ public sealed class DiskTests
     [Fact, Trait("Category", "nightly")]
     public async Task The_last_master_quarantines_its_damaged_data_and_refuses_writes()
     {
-        using var silo = new OneSilo(Damage.SmallCache);
+        using var silo = new OneSilo(Damage.SmallCache, HttpCalls.ShortWait);
         using ChildProcess process = await silo.StartAsync();
         string[] keys = Damage.LargeKeys;
         await Damage.FillAsync(silo.Http, () => process.Tail());

@@ -20,7 +20,7 @@ public sealed class AvailabilityTests : IDisposable
         await using ProcessCluster cluster = await ProcessCluster.StartAsync(
             new ClusterShape { Nodes = 3, HasSeparateVoter = true }
         );
-        using GatewayProcess gateway = await cluster.StartGatewayAsync();
+        using GatewayProcess gateway = await cluster.StartGatewayAsync(HttpCalls.ShortWait);
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         await WaitForAllAsync(cluster, gateway, new WriteStatus(null, true, 2));
@@ -62,7 +62,7 @@ public sealed class AvailabilityTests : IDisposable
     [Fact, Trait("Category", "long")]
     public async Task A_lone_node_says_that_it_needs_another_master()
     {
-        using SiloProcess node = await StartAsync("Masters:MinInSync=2");
+        using SiloProcess node = await StartAsync("Masters:MinInSync=2", HttpCalls.ShortWait);
         Assert.Equal(503, (await node.Http.PutAsync("key", "1")).Status);
         await WaitForStatusAsync(node.Http, new WriteStatus("too-few-in-sync", true, 1), () => node.Tail);
     }
@@ -71,7 +71,7 @@ public sealed class AvailabilityTests : IDisposable
     public async Task A_lone_node_says_that_its_disk_is_full()
     {
         using SmallDisk disk = SmallDisk.Mount("48m");
-        using SiloProcess node = await StartAsync($"Data:Path={disk.Path}/data");
+        using SiloProcess node = await StartAsync($"Data:Path={disk.Path}/data", HttpCalls.ShortWait);
         await node.Http.PutUntilDoneAsync("first", "1", () => node.Tail);
         disk.Fill();
         await WaitForStatusAsync(node.Http, new WriteStatus("disk-low", true, 1), () => node.Tail);

@@ -22,6 +22,8 @@ public sealed class AwayTests(ITestOutputHelper output)
     // The last batch before the kill may not have been applied.
     private const int Slack = Connections;
 
+    private const int EntriesPerWrite = 2; // at most: its key, and its idempotency record
+
     private const int SpotChecks = 300;
 
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
@@ -71,7 +73,7 @@ public sealed class AwayTests(ITestOutputHelper output)
         );
         Assert.Equal(0, full);
         Assert.False(away.HasLogged("Full, from"), away.Output);
-        Assert.InRange(changes, 1, Math.Min(writer.Done + Slack, Bound - 1));
+        Assert.InRange(changes, 1, Math.Min(EntriesPerWrite * (writer.Done + Slack), Bound - 1));
         await CheckAllAsync(cluster, away, stays, writer);
     }
 

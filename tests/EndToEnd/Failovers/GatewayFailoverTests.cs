@@ -133,6 +133,7 @@ public sealed class GatewayFailoverTests(ITestOutputHelper output) : IAsyncLifet
     {
         await StartClusterAsync();
         await StartGatewayAsync();
+        _writers.Add(CounterWriter.OverHttp(_gateway.Http, hasIdempotencyKeys: false));
         for (int round = 0; round < 3; round++)
         {
             await _cluster.StartAgainAsync();

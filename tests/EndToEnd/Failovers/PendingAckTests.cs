@@ -148,7 +148,7 @@ public sealed class PendingAckTests(ITestOutputHelper output) : IAsyncLifetime
     private async Task StartGatewayAsync()
     {
         _gateway?.Dispose();
-        string timeout = $"Redis:FailoverTimeout={JobLoad.ShortFailoverTimeout}";
+        string timeout = $"Limits:FailoverTimeout={JobLoad.ShortFailoverTimeout}";
         _gateway = await _cluster.StartGatewayAsync($"Redis:Port={_server.Port}", timeout);
     }
 

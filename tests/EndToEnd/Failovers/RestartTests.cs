@@ -11,35 +11,30 @@ public sealed partial class RestartTests
     [SkippableFact, Trait("Category", "long")]
     public async Task Both_masters_killed_at_once_resume_from_their_disks()
     {
-        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [HttpCalls.ShortWait] }
+        );
         ClusterView view = await FillAsync(cluster, 50);
         SiloProcess third = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
 
         cluster[view.Primary!].Kill();
         cluster[view.Secondary!].Kill();
 
-        // The primary may die during the first write. For the second one there is no primary.
+        // The primary may die during the first write. For the later ones there is no primary.
         await third.Http.PostAsync("nobody", "1");
-        Answer refused = await third.Http.PostAsync("nobody", "2");
-        Assert.Equal(503, refused.Status);
 
-        // The log names the missing masters once, and so does a refusal. While the membership still lists the primary,
-        // a write is sent to it and its outcome is unknown.
+        // The log names the missing masters once. So does a refusal, as soon as a probe has got this reason.
         await third.WaitForLogAsync("Writes are refused in epoch");
         await Eventually.TrueAsync(
             async () =>
             {
-                refused = await third.Http.PostAsync("nobody", "3");
+                Answer refused = await third.Http.PostAsync("nobody", "2");
                 Assert.Equal(503, refused.Status);
-                return refused.Text.Contains("nothing was done", StringComparison.Ordinal)
-                    ? null
-                    : $"its outcome is unknown: {refused}";
+                string[] words = ["nothing was done", .. view.Masters];
+                return words.All(word => refused.Text.Contains(word, StringComparison.Ordinal)) ? null : $"{refused}";
             },
             Eventually.Timeout,
             cluster.Tails
-        );
-        Assert.All([view.Primary!, view.Secondary!], name =>
-            Assert.Contains(name, refused.Text, StringComparison.Ordinal)
         );
 
         await cluster.StartAgainAsync();

@@ -162,7 +162,13 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         Lan lan = Lan.Create(3);
         try
         {
-            return (lan, await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan }));
+            var shape = new ClusterShape
+            {
+                Nodes = 3,
+                Lan = lan,
+                Settings = [HttpCalls.ShortWait],
+            };
+            return (lan, await ProcessCluster.StartAsync(shape));
         }
         catch
         {

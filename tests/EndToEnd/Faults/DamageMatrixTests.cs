@@ -73,7 +73,9 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
 
         public async Task InitializeAsync()
         {
-            _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
+            _cluster = await ProcessCluster.StartAsync(
+                new ClusterShape { Nodes = 3, Settings = [HttpCalls.ShortWait] }
+            );
             await FillAsync();
         }
 

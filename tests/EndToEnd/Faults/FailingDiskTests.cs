@@ -79,7 +79,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
         using SmallDisk first = SmallDisk.Mount("64m");
         using SmallDisk second = SmallDisk.Mount("64m");
         SmallDisk[] disks = [first, second];
-        await using ProcessCluster cluster = await StartAsync(masters, disks[..masters]);
+        await using ProcessCluster cluster = await StartAsync(masters, disks[..masters], HttpCalls.ShortWait);
         HttpCalls http = cluster[1].Http;
         await http.PutUntilDoneAsync("first", "1", cluster.Tails);
         if (masters == 2)
@@ -152,9 +152,13 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
 
         using (await SyscallFault.InjectAsync(failing.Process, "fsync,fdatasync", "EIO"))
         {
-            // Only the primary's disk fails. The write may take effect, but the primary must not acknowledge it.
-            Answer? unknown = await failing.Http.PutAsync("key", "2").OrNothingAsync();
-            Assert.True(unknown is null or { Status: 503 }, $"{unknown}\n{cluster.Tails()}");
+            // Only the primary's disk fails. The write may take effect, but only the next primary may acknowledge it.
+            Answer? write = await failing.Http.PutAsync("key", "2").OrNothingAsync();
+            bool isReplaced = (await other.Http.ClusterAsync()).Primary == other.Name;
+            Assert.True(
+                write is null or { Status: 503 } || (write.Status == 204 && isReplaced),
+                $"{write}\n{cluster.Tails()}"
+            );
             await other.Http.PutUntilDoneAsync("key", "3", cluster.Tails);
             ClusterView after = await other.Http.ClusterAsync();
             Assert.True(
@@ -176,7 +180,7 @@ public sealed class FailingDiskTests(ITestOutputHelper output)
     public async Task The_last_master_whose_disk_takes_nothing_despite_free_bytes_serves_reads_until_it_does()
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
-        await using ProcessCluster cluster = await StartAsync(1, []);
+        await using ProcessCluster cluster = await StartAsync(1, [], HttpCalls.ShortWait);
         HttpCalls http = cluster[1].Http;
         await http.PutUntilDoneAsync("key", "1", cluster.Tails);
 

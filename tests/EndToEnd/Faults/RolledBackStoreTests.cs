@@ -48,7 +48,9 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
 
     private async Task RunRoundsAsync(int nodes)
     {
-        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = nodes });
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(
+            new ClusterShape { Nodes = nodes, Settings = [HttpCalls.ShortWait] }
+        );
         var keys = new KnownKeys();
         int rounds = LongRun.Number("DISTSTORE_ROLLBACK_ROUNDS", nodes == 3 ? 2 : 1);
         for (int round = 0; round < rounds; round++)

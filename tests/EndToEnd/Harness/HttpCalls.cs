@@ -24,6 +24,9 @@ internal sealed record Answer(int Status, byte[] Body, string? ETag, string? Nod
 /// <summary>The HTTP API of one node or gateway. Request targets are sent unchanged.</summary>
 internal sealed class HttpCalls : IDisposable
 {
+    /// <summary>The setting for tests that expect 503. By default, a request first waits 15 s for a primary.</summary>
+    public const string ShortWait = "Limits:FailoverTimeout=00:00:03";
+
     private readonly HttpClient _client;
 
     /// <summary>Creates a client for one port.</summary>

@@ -28,6 +28,8 @@ public sealed class OutputTests
         Skip.IfNot(File.Exists("/dev/full"), "there is no /dev/full");
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(4, [IPAddress.Loopback]);
+
+        // No cluster runs at the address that the gateway joins.
         IReadOnlyList<string> settings = isNode
             ?
             [
@@ -35,7 +37,7 @@ public sealed class OutputTests
                 $"--Diststore:Silo:GatewayPort={ports[2]}",
                 $"--Diststore:Multicast:Port={ports[3]}",
             ]
-            : [$"--Diststore:Cluster:Join=127.0.0.1:{ports[1]}"]; // no cluster runs there
+            : [$"--Diststore:Cluster:Join=127.0.0.1:{ports[1]}", $"--Diststore:{HttpCalls.ShortWait}"];
         using ChildProcess process = ChildProcess.Start(
             directory.Path,
             "quiet",

@@ -99,7 +99,7 @@ public sealed class ServiceTests
         Assert.True(exit == 0, output);
         JsonElement found = JsonDocument.Parse(output).RootElement;
         Assert.Equal(
-            ("shop", 2, backup.Length, 2),
+            ("shop", 2, backup.Length, 4), // the idempotency record of each write takes a sequence too
             (
                 found.GetProperty("cluster").GetString(),
                 found.GetProperty("entries").GetInt32(),

@@ -191,6 +191,7 @@ public sealed class IdentityTests : IAsyncLifetime
             $"Silo:GatewayPort={_ports[2]}",
             $"Multicast:Port={_ports[3]}",
             $"Cluster:Id={ClusterId}",
+            HttpCalls.ShortWait,
             .. joined ? [$"Cluster:Join={_voter!.Address}", $"Cluster:Port={_ports[4]}"] : Array.Empty<string>(),
         ];
         var node = new SiloProcess(

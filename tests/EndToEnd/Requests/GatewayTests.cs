@@ -71,8 +71,7 @@ public sealed class GatewayTests
         {
             string details =
                 $"{what}: {answer} at {ended}; declared dead at {declared}, slow by {slowBy}\n{cluster.Tails()}";
-            Assert.True(answer.Status == 503 || what.StartsWith("PUT", StringComparison.Ordinal), details);
-            Assert.True(answer.Status is 201 or 204 or 503, details);
+            Assert.True(answer.Status == (what.StartsWith("PUT", StringComparison.Ordinal) ? 201 : 503), details);
             bool wrote = what.StartsWith("POST /local", StringComparison.Ordinal);
             Assert.True(!wrote || answer.Text.Contains("outcome is unknown", StringComparison.Ordinal), details);
             Assert.True(ended < declared + AfterDeclaration + slowBy, details);
@@ -118,7 +117,12 @@ public sealed class GatewayTests
         using ChildProcess gateway = ChildProcess.Start(
             directory.Path,
             "gateway",
-            [.. Programs.Gateway, $"--Diststore:Http:Port={ports[4]}", $"--Diststore:Cluster:Join=localhost:{ports[2]}"]
+            [
+                .. Programs.Gateway,
+                $"--Diststore:Http:Port={ports[4]}",
+                $"--Diststore:Cluster:Join=localhost:{ports[2]}",
+                $"--Diststore:{HttpCalls.ShortWait}",
+            ]
         );
         using var http = new HttpCalls(IPAddress.Loopback, ports[4]);
         await Eventually.TrueAsync(

@@ -80,7 +80,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
                 SettingsOf = static _ => ["Masters:MinInSync=2", "Data:MaxBytes=10", "Masters:Eligible=false"],
             }
         );
-        SiloProcess primary = _cluster.Another("node-02", "127.1.2.2");
+        SiloProcess primary = _cluster.Another("node-02", "127.1.2.2", settings: HttpCalls.ShortWait);
         primary.Start();
         await primary.WaitUntilReadyAsync();
         await Eventually.TrueAsync(async () =>
@@ -153,7 +153,7 @@ public sealed class ConfigurationTests(ITestOutputHelper output) : IAsyncLifetim
     public async Task Root_protects_an_open_cluster_whose_processes_then_stop_serving()
     {
         _cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 3 });
-        using GatewayProcess gateway = await _cluster.StartGatewayAsync();
+        using GatewayProcess gateway = await _cluster.StartGatewayAsync(HttpCalls.ShortWait);
         await gateway.Http.PutUntilDoneAsync("secret", "1");
         Assert.Contains("token recover", await RunAsync(gateway.Http, "token create x --role admin", exitCode: 5));
 

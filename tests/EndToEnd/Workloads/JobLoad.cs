@@ -21,7 +21,7 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     /// <summary>Gives Sidekiq the timeout of docs/guides/job-queues.md instead of its default.</summary>
     public const string LongTimeout = "NETWORK_TIMEOUT=20";
 
-    /// <summary>A value for <c>Redis:FailoverTimeout</c> with which the jobs of a process return sooner.</summary>
+    /// <summary>A value for <c>Limits:FailoverTimeout</c> with which the jobs of a process return sooner.</summary>
     public static readonly TimeSpan ShortFailoverTimeout = TimeSpan.FromSeconds(7);
 
     private static readonly TimeSpan RequeueTime = TimeSpan.FromSeconds(2); // from the deadline to the next worker
@@ -105,7 +105,7 @@ internal sealed class JobLoad(string script, IPEndPoint server, NetworkNamespace
     /// <summary>Fails if a job is lost, has failed or has run twice. Returns the number of jobs as a text.</summary>
     public async Task<string> CheckAsync()
     {
-        await WaitForRequeuesAsync(new RedisOptions().FailoverTimeout.Value);
+        await WaitForRequeuesAsync(new LimitsOptions().FailoverTimeout.Value);
         await WaitForJobsAsync();
         string[] ran = Ids("ran");
         Assert.True(ran.Length == ran.Distinct().Count(), $"a job has run twice\n{Tails()}");

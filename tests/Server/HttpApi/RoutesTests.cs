@@ -36,7 +36,7 @@ public sealed class RoutesTests : IAsyncLifetime
             foreach (
                 string header in new[]
                 {
-                    "ETag: \"1-2\"",
+                    "ETag: \"1-3\"", // the idempotency record of the first write has the version 1-2
                     "Content-Type: image/x",
                     "Content-Length: 5",
                     "Diststore-Node: n1",
@@ -235,7 +235,7 @@ public sealed class RoutesTests : IAsyncLifetime
                 $"/v1/kv?prefix=p%2F&limit=10&after={Uri.EscapeDataString(after)}"
             );
             JsonElement page = JsonDocument.Parse(answer.Body).RootElement;
-            Assert.Equal("1-26", page.GetProperty("id").GetString());
+            Assert.Equal("1-52", page.GetProperty("id").GetString());
             listed.AddRange(
                 page.GetProperty("keys").EnumerateArray().Select(key => key.GetProperty("key").GetString()!)
             );
@@ -251,6 +251,7 @@ public sealed class RoutesTests : IAsyncLifetime
     [Fact]
     public async Task An_unavailable_store_returns_503_and_an_exception_500()
     {
+        await _server.SendAsync("PUT", "/v1/kv/k", body: "v");
         _server.Store.Read = new ReadResult(ReadOutcome.Unavailable, null, "n1", "no master answers");
         _server.Store.Write = new WriteResult(WriteOutcome.Unknown, default, "n1");
         foreach (
@@ -266,17 +267,14 @@ public sealed class RoutesTests : IAsyncLifetime
             Assert.Contains("Retry-After: 1", answer.Headers, StringComparison.Ordinal);
         }
 
+        // Only the first write is sent. The outage has then timed out.
         foreach (
-            Answer answer in new[]
-            {
-                await _server.SendAsync("PUT", "/v1/kv/k", body: "v"),
-                await _server.SendAsync("POST", "/k", body: "v"),
-                await _server.SendAsync("DELETE", "/v1/kv/k"),
-            }
+            (string method, string text) in new[] { ("PUT", "outcome is unknown"), ("DELETE", "nothing was done") }
         )
         {
+            Answer answer = await _server.SendAsync(method, "/v1/kv/k");
             Assert.Equal(503, answer.Status);
-            Assert.Contains("outcome is unknown", answer.Body, StringComparison.Ordinal);
+            Assert.Contains(text, answer.Body, StringComparison.Ordinal);
         }
 
         _server.Store.Throws = new InvalidOperationException("secret");

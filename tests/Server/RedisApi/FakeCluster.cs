@@ -52,11 +52,6 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();
 
-    public ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete asked,
-        CancellationToken cancellationToken = default
-    ) => throw new NotSupportedException();
-
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
         CancellationToken cancellationToken = default

@@ -13,6 +13,7 @@ using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
 using Diststore.RedisApi;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
@@ -297,7 +298,7 @@ public sealed class UnackedPopTests
         var nodeTime = new TestTime();
         WaitTimes times = Times with { FailoverTimeout = TimeSpan.FromSeconds(seconds) };
         await using RedisTestServer server = await RedisTestServer.StartAsync(
-            options => options.Redis.FailoverTimeout = new(times.FailoverTimeout),
+            options => options.Limits.FailoverTimeout = new(times.FailoverTimeout),
             portTime: time,
             nodeTime: nodeTime
         );
@@ -1021,7 +1022,7 @@ public sealed class UnackedPopTests
         // The write counts as abandoned only if it still waits when the server handles the close.
         await Eventually.TrueAsync(() => group.LastFailure.Age(time) < TimeSpan.MaxValue);
         writes.MayEnd.SetResult();
-        await group.AbandonedWrites;
+        await server.RedisServices.Writes.Calls.Abandoned.Of(group);
     }
 
     // Waits until the client's machine has acknowledged the reply, and the pop's ack is pending.

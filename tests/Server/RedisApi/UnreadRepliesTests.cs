@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;

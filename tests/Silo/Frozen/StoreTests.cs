@@ -238,7 +238,7 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
     {
         foreach (WriteRequest request in IdempotentRequests(store.State))
         {
-            WriteResult result = await server.Node.WriteAsync(request.AfterUnknownOutcome());
+            WriteResult result = await server.Node.WriteAsync(request.As(Attempt.Fence));
             if (request is CommandRequest)
             {
                 Assert.Equal(":5", result.Pipelines![0].Results[0].Text());

@@ -4,6 +4,8 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
+using Diststore.Server.Calls;
+using Diststore.Simulation.Workloads;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation.Harness;
@@ -22,7 +24,7 @@ internal sealed class SimGateway(
 
     private SimClock _clock = null!;
     private Router<SimNodeConnection> _router = null!;
-    private RecentPosition _position = null!;
+    private TransactionSender _sender = null!;
     private CachedReads _reads = null!;
     private LocalCache? _cache;
 
@@ -62,9 +64,9 @@ internal sealed class SimGateway(
     {
         _clock = SimClock.Drifting(Pump, Scheduler);
         Pool = new(this, adopt: static _ => null, _clock, new Random(Pump.Random.Next()), logs.CreateLogger(Name));
-        _router = new(Pool, _clock, logs.CreateLogger<Router<SimNodeConnection>>());
-        Store = new SimGatewayStore(Pool, _router);
-        _position = new RecentPosition(_clock);
+        _router = new(Pool, logs.CreateLogger<Router<SimNodeConnection>>());
+        Store = new SimGatewayStore(Pool, _router, SendAsync);
+        _sender = new(new ClusterCalls(Store, SimRedisClients.UsualTimes, _clock, CancellationToken.None), Pump.Random);
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, FetchManyAsync);
         var refresher = new CacheRefresher(_cache, _clock, () => Pool.NodeCount, _reads.RefreshAsync);
@@ -100,19 +102,15 @@ internal sealed class SimGateway(
             return read;
         });
 
-    /// <summary>Writes with or without an idempotency key, as the HTTP API does, and caches the result.</summary>
+    /// <summary>Writes with or without an idempotency key, as a new HTTP client does, and caches the result.</summary>
     public Task<WriteResult> WriteAsync(Write write, bool hasKey) =>
-        RunOnSchedulerAsync(async () =>
-        {
-            WriteRequest request = Transaction.Of(write) with { IdempotencyToken = hasKey ? NewToken() : null };
-            WriteResult result = await SendAsync(request);
-            while (result.Outcome == WriteOutcome.PositionExpired)
-            {
-                result = await SendAsync(request.WithPosition(result.Committed));
-            }
-
-            return result;
-        });
+        RunOnSchedulerAsync(() =>
+            _sender.SendAsync(
+                Transaction.Of(write, hasKey ? SimHttpPrograms.NewToken(Pump) : null),
+                clientGroup: new object(),
+                CancellationToken.None
+            )
+        );
 
     public Task<string[]> ResolveJoinAsync() => Task.FromResult(Join);
 
@@ -143,20 +141,14 @@ internal sealed class SimGateway(
         return completion.Task;
     }
 
-    private IdempotencyToken NewToken()
-    {
-        byte[] hash = new byte[32];
-        Pump.Random.NextBytes(hash);
-        return new IdempotencyToken(SystemKeys.IdempotencyRecord(hash), hash, Position: _position.Value);
-    }
-
-    private async Task<WriteResult> SendAsync(WriteRequest request)
+    private async ValueTask<WriteResult> SendAsync(WriteRequest request, CancellationToken clientGone)
     {
         long sent = _clock.GetTimestamp();
-        WriteResult result = await _router.WriteAsync(request, static (connection, attempt) =>
-            connection.CallAsync(node => node.WriteAsync(attempt))
+        WriteResult result = await _router.WriteAsync(
+            request,
+            connection => connection.CallAsync(node => node.WriteAsync(request, clientGone)),
+            clientGone
         );
-        _position.Update(result);
         _cache!.OnWritten(request, result, _clock.GetElapsedTime(sent));
         return result;
     }

@@ -8,10 +8,12 @@ using Diststore.Core.Model.Writes;
 
 namespace Diststore.Simulation.Harness;
 
-/// <summary>Sends the calls of a gateway's Redis port through the real router.</summary>
-internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<SimNodeConnection> router)
-    : IDiststore,
-        IMessageBus
+/// <summary>Sends the calls of a gateway's APIs through the real router.</summary>
+internal sealed class SimGatewayStore(
+    NodePool<SimNodeConnection> pool,
+    Router<SimNodeConnection> router,
+    Func<WriteRequest, CancellationToken, ValueTask<WriteResult>> write
+) : IDiststore, IMessageBus
 {
     public TimeSpan TimeWithoutPrimary => pool.TimeWithoutPrimary;
 
@@ -20,11 +22,7 @@ internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<S
     public string? NotReadyReason => pool.NotReadyReason;
 
     public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
-        router.WriteAsync(
-            request,
-            (connection, attempt) => connection.CallAsync(node => node.WriteAsync(attempt, cancellationToken)),
-            cancellationToken
-        );
+        write(request, cancellationToken);
 
     public async ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
         await ReadAsync(node => node.QueryAsync(request)) ?? Refusal.Unavailable(router.NoAnswerReason);
@@ -52,11 +50,6 @@ internal sealed class SimGatewayStore(NodePool<SimNodeConnection> pool, Router<S
     public ValueTask<ReadResult> GetAsync(
         string key,
         ReadOptions options = default,
-        CancellationToken cancellationToken = default
-    ) => throw new NotSupportedException();
-
-    public ValueTask<PrefixDeleteResult> DeleteAsync(
-        PrefixDelete asked,
         CancellationToken cancellationToken = default
     ) => throw new NotSupportedException();
 

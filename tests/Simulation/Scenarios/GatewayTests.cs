@@ -60,10 +60,10 @@ public sealed class GatewayTests
     }
 
     [Theory, MemberData(nameof(Seeds))]
-    public void A_write_with_a_key_is_done_once_if_the_primary_is_killed_or_frozen(int seed)
+    public void A_write_is_done_once_if_the_primary_is_killed_or_frozen(int seed)
     {
         Start(seed);
-        Task<WriteResult> write = CreateAsync();
+        Task<WriteResult>[] writes = [CreateAsync(), CreateAsync(hasKey: false)];
         _cluster.RunFor(TimeSpan.FromMilliseconds(seed));
         if (seed % 2 == 0)
         {
@@ -74,7 +74,7 @@ public sealed class GatewayTests
             Primary.Scheduler.Pause();
         }
 
-        Assert.Equal(WriteOutcome.Created, Await(write).Outcome);
+        Assert.All(writes, write => Assert.Equal(WriteOutcome.Created, Await(write).Outcome));
     }
 
     [Theory, MemberData(nameof(Seeds))]
@@ -88,7 +88,7 @@ public sealed class GatewayTests
 
         Assert.True(result is { Outcome: WriteOutcome.Created, IsReplay: true }, $"{result}");
         Assert.Equal(WriteOutcome.Created, Await(CreateAsync(hasKey: false), Second / 4).Outcome);
-        Assert.Equal(WriteOutcome.Unknown, Await(withoutKey).Outcome);
+        Assert.Equal(WriteOutcome.Created, Await(withoutKey).Outcome);
         _cluster.RunFor(10 * Second);
         _cluster.Network.HealLinks();
         _cluster.RunFor(4 * Second);
@@ -96,7 +96,7 @@ public sealed class GatewayTests
     }
 
     [Fact]
-    public void A_write_without_a_key_ends_soon_after_its_frozen_primary_was_replaced()
+    public void A_write_without_a_key_is_done_soon_after_its_frozen_primary_was_replaced()
     {
         Start();
         SimNode frozen = Primary;
@@ -105,7 +105,7 @@ public sealed class GatewayTests
         RunUntil(() => Primary != frozen, 4 * Second);
 
         Assert.False(write.IsCompleted);
-        Assert.Equal(WriteOutcome.Unknown, Await(write, Second / 2).Outcome);
+        Assert.Equal(WriteOutcome.Created, Await(write, Second).Outcome);
     }
 
     [Fact]
@@ -277,7 +277,7 @@ public sealed class GatewayTests
         Gateway.JoinsOneName = isOneName;
         Gateway.Restart();
         _cluster.RunFor(5 * Second);
-        Assert.Equal(whileAlone, Await(CreateAsync(hasKey: false)).Outcome);
+        Assert.Equal(whileAlone, Await(CreateAsync(hasKey: false), within: 20 * Second).Outcome);
 
         lone.ChangeMemberList = static list => list;
         _cluster.RunFor(5 * Second);

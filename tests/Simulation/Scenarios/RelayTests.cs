@@ -43,7 +43,6 @@ public sealed class RelayTests
         Assert.Equal(["*2", "key", "other"], Send(cut, "KEYS *"));
         Assert.Equal(["*2", "\u0002", "\u0001"], Send(cut, "MGET key other"));
         Assert.Equal([":0"], Send(cut, "PUBLISH channel message"));
-        Assert.Equal(1, _cluster.Call(cut, static node => node.DeleteAsync(new PrefixDelete("other", 10))).Deleted);
         var changes = new ChangesQuery(default, TimeSpan.Zero);
         Assert.NotEqual(
             RefusalCode.Unavailable,

@@ -111,27 +111,19 @@ public sealed class ScenarioTests
         );
     }
 
-    [Theory]
-    [InlineData(false, WriteOutcome.Unknown)]
-    [InlineData(true, WriteOutcome.Replaced)]
-    public void A_write_to_a_primary_that_hangs_ends_with_the_failover(bool hasToken, WriteOutcome expected)
+    [Fact]
+    public void An_attempt_at_a_primary_that_hangs_ends_with_the_failover()
     {
         Put("key", 1);
         _cluster.RunFor(SettlingTime);
         (SimNode writer, SimNode primary) = (NonMaster(), _cluster.Masters[0]);
         TimeSpan replacedAt = default;
         _cluster.Storage.ViewStored += _ => replacedAt = replacedAt == default ? _cluster.Elapsed : replacedAt;
-        CommittedPosition position = new(_cluster.Storage.View!.Timeline, primary.Disk.State.Applied.Sequence);
-        IdempotencyToken? token = hasToken
-            ? new(SystemKeys.IdempotencyRecord(new byte[32]), new byte[32], Position: position)
-            : null;
         primary.Scheduler.Pause();
 
-        WriteResult result = Call(writer, node =>
-            node.WriteAsync(Transaction.Of(new Write("key", [2, 0, 0, 0]), token))
-        );
+        WriteResult result = Call(writer, static node => node.WriteAsync(new Write("key", [2, 0, 0, 0])));
 
-        Assert.Equal(expected, result.Outcome);
+        Assert.Equal(WriteOutcome.Unknown, result.Outcome);
         Assert.InRange(_cluster.Elapsed - replacedAt, TimeSpan.Zero, TimeSpan.FromSeconds(0.6)); // virtual time
     }
 
@@ -525,8 +517,6 @@ public sealed class ScenarioTests
             node.ReadManyAsync(new MultiGetRequest(["key"], new ReadOptions(IsStrong: true)))
         );
         Assert.Contains(reason, many.Read.Detail, StringComparison.Ordinal);
-        PrefixDeleteResult deleted = Call(third, static node => node.DeleteAsync(new PrefixDelete("key", 1)));
-        Assert.Contains(reason, deleted.Detail, StringComparison.Ordinal);
     }
 
     [Fact]

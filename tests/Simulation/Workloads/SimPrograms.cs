@@ -3,12 +3,13 @@ using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Simulation.Harness;
 
 namespace Diststore.Simulation.Workloads;
 
 /// <summary>
-/// Programs that live beside the Redis port of one process, and end with it. They never repeat a command. Under any
+/// Programs that live beside the APIs of one process, and end with it. They never repeat a request. Under any
 /// faults, a subscriber must get each message once or be disconnected, and the write of a closed connection must not
 /// overtake the next one.
 /// </summary>
@@ -18,11 +19,13 @@ internal sealed class SimPrograms(Pump pump)
     /// <summary>Turns on the keyspace events that the subscribers expect.</summary>
     public const string TurnOnEvents = "CONFIG SET notify-keyspace-events E$";
 
-    private const int MaxPauseMilliseconds = 150;
+    /// <summary>The longest pause between two requests of a program.</summary>
+    public const int MaxPauseMilliseconds = 150;
+
     private const int LongReplyBytes = 6000;
 
-    // The timeouts of the client that closes its connection. Only after the second one is its write dropped.
-    private static readonly TimeSpan[] ClientTimeouts =
+    /// <summary>The timeouts of a client that hangs up. Only after the second one is its write dropped.</summary>
+    public static readonly TimeSpan[] ClientTimeouts =
     [
         0.4 * WaitTimes.DisconnectCheckDelay,
         1.2 * WaitTimes.DisconnectCheckDelay,
@@ -61,6 +64,12 @@ internal sealed class SimPrograms(Pump pump)
         scheduler.Post(() => SubscribeAsync(process, wantsEvents: true));
         scheduler.Post(() => SubscribeAsync(process, wantsEvents: false));
         scheduler.Post(() => OverwriteAsync(process));
+        new SimHttpPrograms(
+            pump,
+            process.Name,
+            new ClusterCalls(store, times, clock, CancellationToken.None),
+            this
+        ).Start(scheduler);
         foreach (string kind in (string[])["publish", "script", "event"])
         {
             scheduler.Post(() => PublishAsync(process, kind));
@@ -107,6 +116,9 @@ internal sealed class SimPrograms(Pump pump)
         }
     }
 
+    /// <summary>Notes that a program has got a reply.</summary>
+    public void OnReply(string program) => _lastReplyAt[program] = pump.Now;
+
     private static int NumberIn(string text) =>
         int.Parse(text.AsSpan(text.LastIndexOfAny(['-', ':']) + 1), CultureInfo.InvariantCulture);
 
@@ -150,7 +162,7 @@ internal sealed class SimPrograms(Pump pump)
     // Returns the error, or null.
     private string? Accept(string program, string[] replies)
     {
-        _lastReplyAt[program] = pump.Now;
+        OnReply(program);
         string? error = Array.Find(replies, static reply => reply.StartsWith('-'));
         bool isAllowed = error is null || (!AllowsNoFailure && error.Split(' ')[0] is "-LOADING" or "-UNKNOWN");
         pump.Require(isAllowed, $"{program} has got {error}");

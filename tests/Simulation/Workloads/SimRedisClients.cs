@@ -7,6 +7,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Simulation.Harness;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -23,12 +23,6 @@ internal sealed class PrimaryHandler(NodeContext context, RoleManager roleManage
             static view => WriteReply.Failed(WriteOutcome.NotPrimary, view)
         );
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
-        HandleAsync(
-            primary => primary.Deletes.DeleteAsync(request),
-            view => new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, view)
-        );
-
     public Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request) =>
         HandleAsync(primary => primary.Queries.RunAsync(request));
 

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -17,63 +16,39 @@ internal static class IdempotencyRecord
     private const byte ShortLivedFormat = 2;
     private const byte PipelinesFormat = 3;
     private const int FingerprintBytes = 32;
-    private const int PositionBytes = 16;
 
-    // The size of the fields that a request's record always has, apart from the fingerprint: the format, the request's
-    // status, the request's version, and the number of operation results.
-    private const int FixedFieldsBytes = sizeof(byte) + sizeof(byte) + PositionBytes + sizeof(short);
-
-    // The size of one operation's result: the outcome, the version, a flag that is 1 for an increment, and the new
-    // number (0 for other operations).
-    private const int ResultBytes = sizeof(byte) + PositionBytes + sizeof(byte) + sizeof(long);
+    // The size of the fields that an outcome always has: the status, the version, and the number of operation results.
+    private const int MinOutcomeBytes = sizeof(byte) + (2 * sizeof(long)) + sizeof(short);
 
     // Stored in place of the number of operation results if WriteEvaluation.Results is null.
     private const int NullResultsCount = -1;
 
-    /// <summary>Encodes the record of a request. The indexes of failed conditions come last, one byte each.</summary>
+    /// <summary>
+    /// Encodes the fingerprint and the outcome of a request. A refusal ends with the indexes of its failed conditions,
+    /// one byte each. A group ends with the outcome of each transaction.
+    /// </summary>
     public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShortLived)
     {
-        OperationResult[] results = evaluation.Results ?? [];
-        int[] failed = evaluation.Failed ?? [];
+        using var bytes = new MemoryStream();
+        using var record = new BinaryWriter(bytes);
         byte format = isShortLived ? ShortLivedFormat : NormalFormat;
-        ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(format));
-        byte[] record = new byte[
-            FixedFieldsBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length
-        ];
-        Span<byte> rest = record;
-        Put(ref rest, format);
-        storedFingerprint.CopyTo(rest);
-        rest = rest[storedFingerprint.Length..];
-        Put(ref rest, (byte)evaluation.Status);
-        Put(ref rest, evaluation.Version);
-        int resultCount = evaluation.Results is null ? NullResultsCount : results.Length;
-        BinaryPrimitives.WriteInt16LittleEndian(rest, (short)resultCount);
-        rest = rest[sizeof(short)..];
-        foreach (OperationResult result in results)
-        {
-            Put(ref rest, (byte)result.Outcome);
-            Put(ref rest, result.Version);
-            Put(ref rest, result.Number is null ? (byte)0 : (byte)1); // the flag for an increment
-            BinaryPrimitives.WriteInt64LittleEndian(rest, result.Number ?? 0);
-            rest = rest[sizeof(long)..];
-        }
-
-        foreach (int index in failed)
-        {
-            Put(ref rest, (byte)index);
-        }
-
-        return record;
+        record.Write(format);
+        record.Write(fingerprint, index: 0, FingerprintBytesOf(format));
+        WriteOutcomeTo(record, evaluation);
+        Array.ForEach(evaluation.Failed ?? [], index => record.Write((byte)index));
+        Array.ForEach(evaluation.Transactions ?? [], one => WriteOutcomeTo(record, one));
+        return bytes.ToArray();
     }
 
     /// <summary>
-    /// Decodes the outcome in a request's record. Returns <see cref="WriteOutcome.IdempotencyKeyReused"/> instead if
-    /// the fingerprint differs, because the idempotency key was then used for another request.
+    /// Decodes the result of <see cref="Of"/>. Returns <see cref="WriteOutcome.IdempotencyKeyReused"/> instead if the
+    /// fingerprint differs, because the idempotency key was then used for another request.
     /// </summary>
     public static WriteEvaluation Replay(byte[] record, byte[] fingerprint)
     {
-        int fingerprintBytes = record.Length > 0 ? FingerprintBytesOf(record[0]) : 0;
-        if (fingerprintBytes == 0 || record.Length < FixedFieldsBytes + fingerprintBytes)
+        using var reader = new BinaryReader(new MemoryStream(record));
+        int fingerprintBytes = FingerprintBytesOf(reader.BaseStream.ReadByte());
+        if (fingerprintBytes == 0 || record.Length <= fingerprintBytes + MinOutcomeBytes)
         {
             return new WriteEvaluation(
                 WriteOutcome.Unavailable,
@@ -81,29 +56,21 @@ internal static class IdempotencyRecord
             );
         }
 
-        using var reader = new BinaryReader(new MemoryStream(record, index: 1, record.Length - 1));
         if (!fingerprint.AsSpan(0, fingerprintBytes).SequenceEqual(reader.ReadBytes(fingerprintBytes)))
         {
             return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
-        var status = (WriteOutcome)reader.ReadByte();
-        LogPosition version = ReadPosition(reader);
-        int count = reader.ReadInt16();
-        OperationResult[]? results = count < 0 ? null : new OperationResult[count]; // NullResultsCount is negative
-        for (int i = 0; i < count; i++)
-        {
-            var outcome = (WriteOutcome)reader.ReadByte();
-            LogPosition written = ReadPosition(reader);
-            bool hasNumber = reader.ReadBoolean();
-            long number = reader.ReadInt64();
-            results![i] = new OperationResult(outcome, written, hasNumber ? number : null);
-        }
-
-        var replay = new WriteEvaluation(status, version, Results: results, IsReplay: true);
+        WriteEvaluation replay = ReadOutcome(reader);
         if (replay.IsSuccess)
         {
-            return replay;
+            List<WriteEvaluation> group = [];
+            while (reader.BaseStream.Position < record.Length)
+            {
+                group.Add(ReadOutcome(reader));
+            }
+
+            return group is [] ? replay : replay with { Transactions = [.. group] };
         }
 
         // The remaining bytes are the indexes of the failed conditions.
@@ -175,7 +142,7 @@ internal static class IdempotencyRecord
     }
 
     // Returns how many bytes of the fingerprint a record of that format stores; 0 for any other format.
-    private static int FingerprintBytesOf(byte format) =>
+    private static int FingerprintBytesOf(int format) =>
         format switch
         {
             NormalFormat => FingerprintBytes,
@@ -183,17 +150,43 @@ internal static class IdempotencyRecord
             _ => 0,
         };
 
-    private static void Put(ref Span<byte> rest, byte value)
+    // Each result of an operation has its outcome, its version, a flag for an increment, and the new number or 0.
+    private static void WriteOutcomeTo(BinaryWriter record, WriteEvaluation evaluation)
     {
-        rest[0] = value;
-        rest = rest[1..];
+        record.Write((byte)evaluation.Status);
+        WritePosition(record, evaluation.Version);
+        record.Write((short)(evaluation.Results?.Length ?? NullResultsCount));
+        foreach (OperationResult result in evaluation.Results ?? [])
+        {
+            record.Write((byte)result.Outcome);
+            WritePosition(record, result.Version);
+            record.Write(result.Number is not null);
+            record.Write(result.Number ?? 0);
+        }
     }
 
-    private static void Put(ref Span<byte> rest, LogPosition position)
+    private static WriteEvaluation ReadOutcome(BinaryReader reader)
     {
-        BinaryPrimitives.WriteInt64LittleEndian(rest, position.Epoch);
-        BinaryPrimitives.WriteInt64LittleEndian(rest[sizeof(long)..], position.Sequence);
-        rest = rest[PositionBytes..];
+        var status = (WriteOutcome)reader.ReadByte();
+        LogPosition version = ReadPosition(reader);
+        int count = reader.ReadInt16();
+        OperationResult[]? results = count < 0 ? null : new OperationResult[count]; // NullResultsCount is negative
+        for (int i = 0; i < count; i++)
+        {
+            var outcome = (WriteOutcome)reader.ReadByte();
+            LogPosition written = ReadPosition(reader);
+            bool hasNumber = reader.ReadBoolean();
+            long number = reader.ReadInt64();
+            results![i] = new OperationResult(outcome, written, hasNumber ? number : null);
+        }
+
+        return new WriteEvaluation(status, version, Results: results, IsReplay: true);
+    }
+
+    private static void WritePosition(BinaryWriter record, LogPosition position)
+    {
+        record.Write(position.Epoch);
+        record.Write(position.Sequence);
     }
 
     private static LogPosition ReadPosition(BinaryReader reader)

@@ -70,7 +70,6 @@ internal sealed class PrimaryRole
 
         // The queue of writes, and the parts that add writes of their own.
         WriteScheduler = new WriteScheduler(context, State);
-        Deletes = new PrimaryDeletes(context, State, Verifier, WriteScheduler);
         _expiry = new ExpirySweep(context, State, WriteScheduler);
         IdempotencyExpiry = new IdempotencyExpiry(context, State, WriteScheduler);
         var requeueClock = new RequeueClock(context, WriteScheduler.Large, () => Problems);
@@ -121,8 +120,6 @@ internal sealed class PrimaryRole
     public PrimaryQueries Queries { get; }
 
     public PrimaryListings Listings { get; }
-
-    public PrimaryDeletes Deletes { get; }
 
     public IdempotencyExpiry IdempotencyExpiry { get; }
 

@@ -18,10 +18,6 @@ public interface IPrimary
     [Alias("Write"), ResponseTimeout(CallTimeouts.Limit)]
     Task<WriteReply> WriteAsync(ForwardedWrite request, CancellationToken cancellationToken = default);
 
-    /// <summary>Deletes the next keys with a prefix.</summary>
-    [Alias("DeletePrefixPage"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request);
-
     /// <summary>Evaluates commands that cannot write. Returns the results of the first pipelines.</summary>
     [Alias("Query"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Reply<PipelineResult[]>> QueryAsync(CommandRequest request);

@@ -24,37 +24,6 @@ public sealed record WriteReply([property: Id(0)] WriteResult Result, [property:
         new(new WriteResult(outcome, Version: default, Node: "", detail, view?.Timeline ?? Guid.Empty), view);
 }
 
-/// <summary>
-/// Asks the primary of an epoch to delete up to <paramref name="Limit"/> keys that begin with
-/// <paramref name="Prefix"/>. If <paramref name="After"/> is set, only keys after that key are deleted.
-/// </summary>
-[GenerateSerializer, Immutable, Alias("diststore.prefixdeleterequest")]
-public sealed record PrefixDeleteRequest(
-    [property: Id(0)] long Epoch,
-    [property: Id(1)] string Prefix,
-    [property: Id(2)] string? After,
-    [property: Id(3)] int Limit
-);
-
-/// <summary>The reply to a <see cref="PrefixDeleteRequest"/>.</summary>
-/// <param name="Status"><see cref="WriteOutcome.Done"/>, or the outcome of the first delete that failed.</param>
-/// <param name="Deleted">The number of deleted keys.</param>
-/// <param name="Next">The key to continue after; <see langword="null"/> if no keys follow.</param>
-/// <param name="View">The newest view that the node knows.</param>
-/// <param name="Detail">A text for the caller.</param>
-/// <param name="DeletedThrough">All matching entries with a version up to this position are deleted.</param>
-/// <param name="Last">The log position that includes all deletes.</param>
-[GenerateSerializer, Immutable, Alias("diststore.prefixdeletereply")]
-public sealed record PrefixDeleteReply(
-    [property: Id(0)] WriteOutcome Status,
-    [property: Id(1)] int Deleted,
-    [property: Id(2)] string? Next,
-    [property: Id(3)] MasterView? View,
-    [property: Id(4)] string? Detail = null,
-    [property: Id(5)] LogPosition DeletedThrough = default,
-    [property: Id(6)] LogPosition Last = default
-);
-
 /// <summary>The writes that the primary persists and replicates together.</summary>
 /// <param name="Before">The end of the log before this batch.</param>
 /// <param name="Entries">One or more entries, with the batch's epoch and consecutive sequences.</param>

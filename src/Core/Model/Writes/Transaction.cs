@@ -42,6 +42,12 @@ public sealed record Transaction(
             .. Conditions.Select(static condition => condition.Key),
         ];
 
+    /// <inheritdoc/>
+    public override Transaction[] ListTransactions() => [this];
+
+    /// <summary>Returns whether an operation is a <see cref="WriteKind.Touch"/>.</summary>
+    public bool HasTouch() => Array.Exists(Operations, static operation => operation.Kind == WriteKind.Touch);
+
     /// <summary>Creates a write of one key.</summary>
     public static Transaction Of(Write write, IdempotencyToken? token = null) =>
         new([write], Conditions: [], IsSingleKey: true, token);

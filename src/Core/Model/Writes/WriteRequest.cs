@@ -4,7 +4,10 @@ using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Model.Writes;
 
-/// <summary>A request that the primary orders: a <see cref="Transaction"/> or a <see cref="CommandRequest"/>.</summary>
+/// <summary>
+/// A request that the primary orders: a <see cref="Transaction"/>, a <see cref="TransactionGroup"/> or a
+/// <see cref="CommandRequest"/>.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.request")]
 public abstract record WriteRequest
 {
@@ -44,6 +47,9 @@ public abstract record WriteRequest
     /// <summary>Returns a new list of the keys that the request names, with duplicates.</summary>
     public abstract List<string> ListKeys();
 
+    /// <summary>Returns the transactions of the request; none for commands.</summary>
+    public virtual Transaction[] ListTransactions() => [];
+
     /// <summary>Returns this request with another <see cref="IdempotencyToken.Position"/>.</summary>
     public WriteRequest WithPosition(CommittedPosition? position) =>
         this with
@@ -57,12 +63,6 @@ public abstract record WriteRequest
         {
             IdempotencyToken = IdempotencyToken! with { Attempt = attempt },
         };
-
-    /// <summary>
-    /// Returns the attempt that follows an unknown outcome. Commands are fenced. Only their sender knows whether they
-    /// may run again: their client may have gone, and a script may have crashed the primary.
-    /// </summary>
-    public WriteRequest AfterUnknownOutcome() => As(this is CommandRequest ? Attempt.Fence : Attempt.Repeat);
 }
 
 /// <summary>The kinds of attempts of a request with an idempotency token.</summary>
@@ -78,8 +78,8 @@ public enum Attempt
     Repeat = 1,
 
     /// <summary>
-    /// Like <see cref="Repeat"/>, but the primary evaluates no command. It returns the results of an earlier attempt,
-    /// or else none.
+    /// Like <see cref="Repeat"/>, but the primary evaluates no command and no transaction of a group. It returns the
+    /// results of an earlier attempt, or else none.
     /// </summary>
     Fence = 2,
 }

@@ -63,6 +63,12 @@ public enum WriteOutcome
     /// anything from now on.
     /// </summary>
     PositionExpired = 15,
+
+    /// <summary>
+    /// The remaining room for idempotency records is kept for other requests. Nothing was done, and the sender of this
+    /// <see cref="TransactionGroup"/> sends it without a token.
+    /// </summary>
+    RecordsScarce = 16,
 }
 
 /// <summary>The result of a write.</summary>
@@ -90,6 +96,7 @@ public enum WriteOutcome
 /// </param>
 /// <param name="Primary">The incarnation id of the primary, if it has evaluated the write.</param>
 /// <param name="IsBehindLargeWrite">True if the primary is busy because a large command runs.</param>
+/// <param name="Transactions">The outcomes within a <see cref="TransactionGroup"/>, if it was evaluated.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
     [property: Id(0)] WriteOutcome Outcome,
@@ -103,10 +110,20 @@ public readonly record struct WriteResult(
     [property: Id(8)] PipelineResult[]? Pipelines = null,
     [property: Id(9)] CommittedPosition? Committed = null,
     [property: Id(10)] Guid Primary = default,
-    [property: Id(11)] bool IsBehindLargeWrite = false
+    [property: Id(11)] bool IsBehindLargeWrite = false,
+    [property: Id(12)] TransactionOutcome[]? Transactions = null
 )
 {
     /// <summary>True if the write is acknowledged.</summary>
     public bool IsAcknowledged =>
         Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
+
+    /// <summary>Returns the result of a transaction of a group; null if the primary has not evaluated it.</summary>
+    public WriteResult? OfTransaction(int index) =>
+        Transactions?.ElementAtOrDefault(index) is { } own
+            ? new WriteResult(own.Outcome, own.Version, Node, own.Detail, Timeline, own.Results, own.Failed, IsReplay)
+            {
+                Committed = Committed,
+            }
+            : null;
 }

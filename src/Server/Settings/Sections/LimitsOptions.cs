@@ -32,4 +32,11 @@ public sealed record LimitsOptions
     /// </summary>
     [Range(1, 100_000)]
     public int MaxWatchers { get; set; } = 1000;
+
+    /// <summary>
+    /// The time for which requests wait if no primary answers. Afterwards they fail at once, until a primary is back.
+    /// If this process dies, the elements of its blocking pops return after twice this time.
+    /// </summary>
+    [Range(typeof(Duration), "00:00:03", "00:00:30")]
+    public Duration FailoverTimeout { get; set; } = new(TimeSpan.FromSeconds(15));
 }

@@ -45,13 +45,6 @@ public sealed record RedisOptions
     public bool RequeuePops { get; set; } = true;
 
     /// <summary>
-    /// The time for which commands wait if no primary answers. Afterwards they fail at once, until a primary is back.
-    /// If this process dies, the elements of its blocking pops return after twice this time.
-    /// </summary>
-    [Range(typeof(Duration), "00:00:03", "00:00:30")]
-    public Duration FailoverTimeout { get; set; } = new(TimeSpan.FromSeconds(15));
-
-    /// <summary>
     /// The time limit of a large command, which runs alone and holds up all writes; zero turns them off. Use the same
     /// limit on all nodes and gateways.
     /// </summary>

@@ -72,58 +72,6 @@ public sealed class LocalCacheTests
     }
 
     [Fact]
-    public async Task A_delete_by_prefix_removes_and_rejects_older_entries()
-    {
-        foreach ((string key, long sequence) in new[] { ("p/a", 8L), ("p/b", 10L), ("p/z", 8L), ("q", 8L) })
-        {
-            Assert.True(_cache.TryAdd(Value(key, sequence), Timeline, Point(10), timeToLive: null));
-        }
-
-        await _cache.OnDeletedAsync(new DeletedKeys("p/", "p/y", Point(9)), Point(11));
-        Assert.Equal(["key", "p/b", "p/z", "q"], _cache.Keys.Order());
-        Assert.True(_cache.IsSuperseded(Value("p/a", 9)));
-        Assert.False(_cache.TryAdd(Value("p/a", 9), Timeline, Point(10), timeToLive: null));
-        Assert.True(_cache.TryAdd(Value("p/a", 10), Timeline, Point(10), timeToLive: null));
-
-        // A limited number of deletes is remembered.
-        for (int i = 0; i < CacheAdmission.MaxDeletes; i++)
-        {
-            Assert.True(_cache.IsSuperseded(Value("p/a", 9)));
-            await _cache.OnDeletedAsync(new DeletedKeys($"other/{i}", null, Point(9)), Point(10));
-        }
-
-        Assert.False(_cache.IsSuperseded(Value("p/a", 9)));
-    }
-
-    [Fact]
-    public async Task A_delete_that_the_poller_has_seen_scans_no_cached_entries()
-    {
-        // More than are checked before the scan yields.
-        var cache = new LocalCache(1 << 30, TimeSpan.FromMinutes(5), _time);
-        cache.Advance(
-            cache.CurrentState,
-            new InvalidationPage(Timeline, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time)
-        );
-        for (int i = 0; i < 20_000; i++)
-        {
-            Assert.True(cache.TryAdd(Value($"key{i}", 7), Timeline, Point(10), timeToLive: null));
-        }
-
-        Assert.True(await EndsAtOnceAsync(Point(10)));
-        Assert.False(await EndsAtOnceAsync(Point(11)));
-
-        // A scan that yields continues after this task of the scheduler.
-        Task<bool> EndsAtOnceAsync(LogPosition last) =>
-            Task.Factory.StartNew(
-                () => cache.OnDeletedAsync(new DeletedKeys("none", null, last), last).IsCompleted,
-                default,
-                TaskCreationOptions.None,
-                new NodeScheduler()
-            );
-    }
-
-    [Fact]
     public void An_incomplete_page_makes_nothing_fresher()
     {
         _time.Advance(Second);

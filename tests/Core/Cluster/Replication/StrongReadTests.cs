@@ -142,10 +142,6 @@ public sealed class StrongReadTests : IAsyncLifetime
 
         Assert.False(await AnswersAsPrimaryAsync());
         Assert.False(write.IsCompleted);
-        PrefixDeleteReply delete = await _node.Calls.Primary.DeletePrefixPageAsync(
-            new PrefixDeleteRequest(3, "none", null, Limit: 1)
-        );
-        Assert.Equal(WriteOutcome.NotPrimary, delete.Status);
         await _time.FireAsync(ReadLease.DurationAtReplica + TimeSpan.FromMilliseconds(1));
         Assert.True((await write.WaitAsync(Deadline)).IsAcknowledged);
         Assert.NotEqual(Guid.Empty, (await backup.WaitAsync(Deadline)).Value);

@@ -51,7 +51,7 @@ public sealed class SystemKeysTests : IAsyncLifetime
     [Theory]
     [InlineData("\0")]
     [InlineData("\0p")]
-    public async Task An_internal_prefix_lists_and_deletes_nothing(string prefix)
+    public async Task An_internal_prefix_lists_nothing(string prefix)
     {
         string page = SystemKeys.PagesOf("1") + "0/0";
         await ApplyAsync(page);
@@ -71,7 +71,6 @@ public sealed class SystemKeysTests : IAsyncLifetime
 
         Reply<ListResult> afterPrefix = await Running.ListAsync(new ListQuery(Prefix: "", After: prefix, Limit: 9));
         Assert.Equal("a", Assert.Single(afterPrefix.Value!.Keys).Key);
-        Assert.Equal(0, (await Running.DeleteAsync(new PrefixDelete(prefix, Limit: 9))).Deleted);
         Assert.False((await _store.ReadAsync(page))!.IsTombstone);
     }
 

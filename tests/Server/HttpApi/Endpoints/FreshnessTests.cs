@@ -152,19 +152,20 @@ public sealed class FreshnessTests : IAsyncLifetime
     [Fact]
     public async Task An_acknowledged_write_says_its_sequence()
     {
-        Assert.Equal("2", (await _server.SendAsync("PUT", "/v1/kv/k", body: "w")).Header("Diststore-Sequence"));
-        Assert.Equal("3", (await _server.SendAsync("POST", "/k", body: "w")).Header("Diststore-Sequence"));
+        // The idempotency record of each write takes a sequence too.
+        Assert.Equal("3", (await _server.SendAsync("PUT", "/v1/kv/k", body: "w")).Header("Diststore-Sequence"));
+        Assert.Equal("5", (await _server.SendAsync("POST", "/k", body: "w")).Header("Diststore-Sequence"));
         Answer form = await _server.SendAsync(
             "POST",
             "/",
             "Content-Type: application/x-www-form-urlencoded\r\n",
             "key=l&value=w"
         );
-        Assert.Equal("4", form.Header("Diststore-Sequence"));
+        Assert.Equal("7", form.Header("Diststore-Sequence"));
         Answer deleted = await _server.SendAsync("DELETE", "/v1/kv/k");
-        Assert.Equal("5", deleted.Header("Diststore-Sequence"));
+        Assert.Equal("9", deleted.Header("Diststore-Sequence"));
         Assert.Null(deleted.Header("ETag"));
-        Assert.Equal("6", (await _server.SendAsync("DELETE", "/v1/kv?prefix=l")).Header("Diststore-Sequence"));
+        Assert.Equal("11", (await _server.SendAsync("DELETE", "/v1/kv?prefix=l")).Header("Diststore-Sequence"));
 
         // Nothing was written, nothing went through the log, or nobody knows.
         Assert.Null((await _server.SendAsync("DELETE", "/v1/kv/k")).Header("Diststore-Sequence"));
@@ -172,13 +173,13 @@ public sealed class FreshnessTests : IAsyncLifetime
             (await _server.SendAsync("PUT", "/v1/kv/l", "If-Match: \"9-9\"\r\n", "w")).Header("Diststore-Sequence")
         );
         Assert.Null((await _server.SendAsync("POST", "/local/k", body: "w")).Header("Diststore-Sequence"));
-        _server.Store.Write = new WriteResult(WriteOutcome.Unknown, new LogPosition(1, 9), "n1");
-        Assert.Null((await _server.SendAsync("PUT", "/v1/kv/l", body: "w")).Header("Diststore-Sequence"));
         _server.Store.Write = new WriteResult(WriteOutcome.Created, new LogPosition(7, long.MaxValue), "n1");
         Assert.Equal(
             "9223372036854775807",
             (await _server.SendAsync("PUT", "/v1/kv/l", body: "w")).Header("Diststore-Sequence")
         );
+        _server.Store.Write = new WriteResult(WriteOutcome.Unknown, new LogPosition(1, 9), "n1");
+        Assert.Null((await _server.SendAsync("PUT", "/v1/kv/l", body: "w")).Header("Diststore-Sequence"));
     }
 
     [Theory]

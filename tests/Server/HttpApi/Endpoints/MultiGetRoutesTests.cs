@@ -192,7 +192,7 @@ public sealed class MultiGetRoutesTests : IAsyncLifetime
             entries[2].GetRawText()
         );
         Assert.Equal(
-            """{"key":"b","version":"1-2","contentType":"application/octet-stream","size":3,"value":"dHdv","expiresAt":null}""",
+            """{"key":"b","version":"1-3","contentType":"application/octet-stream","size":3,"value":"dHdv","expiresAt":null}""",
             entries[0].GetRawText()
         );
         Assert.Equal(entries[0].GetRawText(), entries[3].GetRawText());

@@ -2,6 +2,7 @@ using System.Net.Http.Headers;
 using System.Text.Json;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Reads;
+using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -49,7 +50,7 @@ public sealed class StatsTests : IAsyncLifetime
             FakeStore.Name,
             ForwardReason: ForwardReason.Miss
         );
-        await SendAsync("import", HttpMethod.Get, "/v1/kv/a");
+        await _time.FireUntilAsync(WaitTimes.RetryPause, SendAsync("import", HttpMethod.Get, "/v1/kv/a"));
         await SendAsync("import", HttpMethod.Get, "/health/ready");
         await SendAsync("import", HttpMethod.Get, "/v1/cluster");
 

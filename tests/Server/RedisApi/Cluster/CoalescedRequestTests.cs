@@ -5,6 +5,7 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -76,7 +77,9 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     {
         var never = new TaskCompletionSource<WriteResult>();
         _write = request => request.ListKeys() is ["long"] ? never.Task : Node.WriteAsync(request).AsTask();
-        Task<string> longPipeline = SendAsync($"SET long {new string('x', PipelineCoalescer.MaxBytes)}");
+        Task<string> longPipeline = SendAsync(
+            $"SET long {new string('x', RequestCoalescer<Command[], RequestOutcome>.MaxBytes)}"
+        );
         Task<string> shortPipeline = SendAsync("INCR n");
         _firstMayEnd.SetResult();
 
@@ -88,7 +91,7 @@ public sealed class CoalescedRequestTests : IAsyncLifetime
     public async Task A_request_that_hangs_holds_up_the_next_one_only_briefly()
     {
         Task<string> pipeline = SendAsync("INCR n");
-        await _time.FireAsync(PipelineCoalescer.MaxCollectTime);
+        await _time.FireAsync(RequestCoalescer<Command[], RequestOutcome>.MaxCollectTime);
 
         Assert.Equal(":1", await pipeline);
     }

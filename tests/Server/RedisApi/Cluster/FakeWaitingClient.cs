@@ -1,5 +1,6 @@
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -16,7 +17,7 @@ internal sealed class FakeWaitingClient(RedisServices services) : IWaitingClient
         services
             .Writes.SendAsync(
                 [.. commands.Select(TestCommands.Parse)],
-                services.Writes.BeginWrite(this),
+                services.Writes.Calls.BeginWrite(this),
                 expectedCost,
                 isLarge
             )

@@ -1,4 +1,5 @@
 using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 

@@ -6,6 +6,7 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
+using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -24,7 +25,7 @@ public sealed class WaitingTests : IAsyncLifetime
     private int _attempts; // writes with commands
     private int _probes;
 
-    private OutageMonitor Writes => _server.RedisServices.Writes.Outages;
+    private OutageMonitor Writes => _server.RedisServices.Writes.Calls.Outages;
 
     public async Task InitializeAsync()
     {
@@ -239,7 +240,7 @@ public sealed class WaitingTests : IAsyncLifetime
             _time.Advance(WaitTimes.DisconnectCheckDelay);
         }
 
-        await Eventually.TrueAsync(() => !group.AbandonedWrites.IsCompleted);
+        await Eventually.TrueAsync(() => !_server.RedisServices.Writes.Calls.Abandoned.Of(group).IsCompleted);
         Task<string> writing = next.AskAsync("SET k new");
         await TwoProbesAsync();
         Assert.False(writing.IsCompleted);

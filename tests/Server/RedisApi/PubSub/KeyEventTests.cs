@@ -152,7 +152,7 @@ public sealed class KeyEventTests
             OnWrite = async request =>
             {
                 await node.WriteAsync(request);
-                return await node.WriteAsync(request.AfterUnknownOutcome());
+                return await node.WriteAsync(request.As(Attempt.Fence));
             },
         });
         using Wire client = await server.ConnectAsync();

@@ -46,7 +46,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         return _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now, CollectMessages());
     }
 
-    /// <summary>Evaluates a <see cref="Transaction"/>, and adds its entries to the batch.</summary>
+    /// <summary>Evaluates a transaction or a group of them, and adds their entries to the batch.</summary>
     public WriteEvaluation Evaluate(WaitingWrite write)
     {
         if (ReplayIfRepeated(write) is { } replay)
@@ -58,12 +58,14 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         write.Keys.ForEach(key => keys.StateOf(key));
         AssignVersions();
 
-        var transaction = (Transaction)write.Request;
-        var evaluator = new TransactionEvaluator(this, keys, write.IsEviction);
-        WriteEvaluation? full = RefusalIfRecordsAreFull(transaction);
-        WriteEvaluation evaluation = evaluator.FindRefusal(transaction) ?? full ?? evaluator.Perform(transaction);
-        bool needsRecord = evaluation.Wrote || transaction.IsRepeat;
-        if (transaction.IdempotencyToken is not { } token || !needsRecord)
+        WriteRequest request = write.Request;
+        var evaluator = new TransactionEvaluator(this, keys, write.IsEviction, request.MaxBytes);
+        WriteEvaluation? full = RefusalIfRecordsAreFull(request);
+        WriteEvaluation evaluation = request is Transaction transaction
+            ? evaluator.Evaluate(transaction, full)
+            : full ?? evaluator.Evaluate((TransactionGroup)request);
+        bool needsRecord = evaluation.Wrote || request.IsRepeat;
+        if (request.IdempotencyToken is not { } token || !needsRecord)
         {
             return evaluation;
         }
@@ -165,7 +167,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             return mayHaveLostRecord ? new WriteEvaluation(WriteOutcome.PositionExpired) : null;
         }
 
-        if (write.Request is Transaction)
+        if (write.Request is not CommandRequest)
         {
             return IdempotencyRecord.Replay(record.Value, token.Fingerprint);
         }
@@ -180,10 +182,17 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         return new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines);
     }
 
-    private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request) =>
-        request.IdempotencyToken is { } token && usage.Of(token).IsFull
+    private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request)
+    {
+        if (usage.AreShortRecordsScarce && request is TransactionGroup { IdempotencyToken.Attempt: Attempt.First })
+        {
+            return new WriteEvaluation(WriteOutcome.RecordsScarce);
+        }
+
+        return request.IdempotencyToken is { } token && usage.Of(token).IsFull
             ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
             : null;
+    }
 
     private void AddSystemKey(string key, byte[] value, DateTimeOffset? dueAt = null) =>
         Add(new Entry(key, value, Format: default, Version: default, dueAt));
@@ -210,10 +219,12 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 /// <param name="GrowthRefusal">The limit that keeps the stored data from growing, if any.</param>
 /// <param name="Idempotency">The state of the normal idempotency records.</param>
 /// <param name="ShortIdempotency">The state of the short-lived idempotency records.</param>
+/// <param name="AreShortRecordsScarce">True if those have used three quarters of their limit.</param>
 internal readonly record struct StoreUsage(
     WriteRefusal GrowthRefusal,
     IdempotencyUsage Idempotency,
-    IdempotencyUsage ShortIdempotency
+    IdempotencyUsage ShortIdempotency,
+    bool AreShortRecordsScarce = false
 )
 {
     /// <summary>Returns the state of the normal or the short-lived records, whichever the request uses.</summary>

@@ -65,7 +65,8 @@ internal sealed class BatchEvaluator(
                 state.ShortIdempotency.ExpiredThrough
             );
 
-            return new StoreUsage(GrowthRefusal, idempotency, shortIdempotency);
+            bool areScarce = state.ShortIdempotencySize >= maxShortBytes / 4 * 3;
+            return new StoreUsage(GrowthRefusal, idempotency, shortIdempotency, areScarce);
         }
     }
 
@@ -147,7 +148,7 @@ internal sealed class BatchEvaluator(
         var builder = new BatchBuilder(keys, logEnd, usage);
 
         // All writes of a batch are concurrent, so the commands may come last.
-        foreach (WaitingWrite write in fitting.Where(static write => write.Request is Transaction))
+        foreach (WaitingWrite write in fitting.Where(static write => write.Request is not CommandRequest))
         {
             write.Evaluation = builder.Evaluate(write);
         }

@@ -153,7 +153,7 @@ internal static class BatchPlanner
         {
             bytes += write.SizeBytes;
             keys += write.Keys.Count;
-            bool hasTouch = Array.Exists(OperationsOf(write), static operation => operation.Kind == WriteKind.Touch);
+            bool hasTouch = Array.Exists(write.Request.ListTransactions(), static one => one.HasTouch());
 
             // A touch, or a command that reads values, also involves stored values. SizeBytes does not include those.
             if (hasTouch || CommandsOf(write).Any(static command => command.ValueKeys.Length > 0))
@@ -202,21 +202,18 @@ internal static class BatchPlanner
                 yield return record;
             }
 
-            if (write.Request is not Transaction request)
+            foreach (string key in KeysOfCommandValues(write, states))
             {
-                foreach (string key in KeysOfCommandValues(write, states))
-                {
-                    yield return key;
-                }
-
-                continue;
+                yield return key;
             }
 
             // A request that is too large will be refused, so the stored values of its operations need not be read. The
             // refusal is certain only if the request is alone in the batch. In a shared batch, an earlier request could
             // shorten a stored value, and so make this request small enough.
-            bool isTooLarge = writes.Count == 1 && ValueBytes(request, states) > request.MaxBytes;
-            Write[] operations = isTooLarge ? [] : request.Operations;
+            Transaction[] transactions = write.Request.ListTransactions();
+            bool isTooLarge =
+                writes.Count == 1 && transactions is [var only] && ValueBytes(only, states) > only.MaxBytes;
+            IEnumerable<Write> operations = isTooLarge ? [] : OperationsOf(write);
             foreach (Write operation in operations)
             {
                 // A value longer than IntegerValue.MaxBytes is no number. An increment of it fails, so it need not be
@@ -229,7 +226,7 @@ internal static class BatchPlanner
                 }
             }
 
-            foreach (KeyCondition condition in request.Conditions)
+            foreach (KeyCondition condition in transactions.SelectMany(static one => one.Conditions))
             {
                 // A stored value of another length cannot equal the expected value, so it need not be read.
                 if (condition.Value is { } value && states[condition.Key].Live?.ValueBytes == value.Length)
@@ -271,7 +268,8 @@ internal static class BatchPlanner
         }
     }
 
-    private static Write[] OperationsOf(WaitingWrite write) => (write.Request as Transaction)?.Operations ?? [];
+    private static IEnumerable<Write> OperationsOf(WaitingWrite write) =>
+        write.Request.ListTransactions().SelectMany(static one => one.Operations);
 
     // Nothing is read ahead for a large command.
     private static IEnumerable<Command> CommandsOf(WaitingWrite write) =>

@@ -11,12 +11,23 @@ namespace Diststore.Cluster.Replication.Primary.Evaluation;
 /// Evaluates the transactions of a batch. Each writes all of its entries or none, and gets its versions at once,
 /// because each entry needs its own ETag. <see cref="BatchPlanner"/> has read all that they need.
 /// </summary>
-internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bool isEviction)
+internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bool isEviction, long maxBytes)
 {
     private const string NumberContentType = "text/plain";
 
-    /// <summary>Returns the refusal of a transaction, or null.</summary>
-    public WriteEvaluation? FindRefusal(Transaction request)
+    /// <summary>Does a transaction, unless it is refused for a reason of its own, or by the given refusal.</summary>
+    public WriteEvaluation Evaluate(Transaction request, WriteEvaluation? refusal = null) =>
+        FindRefusal(request) ?? refusal ?? Perform(request);
+
+    /// <summary>Does each transaction of a group that is not refused. A fence does none.</summary>
+    public WriteEvaluation Evaluate(TransactionGroup group)
+    {
+        WriteEvaluation[] each = group.IsRepeat ? [] : Array.ConvertAll(group.Transactions, one => Evaluate(one));
+        bool wrote = Array.Exists(each, static one => one.Wrote);
+        return new WriteEvaluation(WriteOutcome.Done, batch.LastPosition, wrote, Transactions: each);
+    }
+
+    private WriteEvaluation? FindRefusal(Transaction request)
     {
         if (FailedConditions(request) is { } failed)
         {
@@ -43,10 +54,10 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
         }
 
         long bytes = BatchPlanner.ValueBytes(request, keys.Stored);
-        if (bytes > request.MaxBytes)
+        long limit = Math.Min(request.MaxBytes, maxBytes);
+        if (bytes > limit)
         {
-            string detail =
-                $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes} (Limits:MaxValueBytes)";
+            string detail = $"its values come to {bytes} bytes, more than the limit of {limit} (Limits:MaxValueBytes)";
             return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
         }
 
@@ -59,8 +70,7 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
         return null;
     }
 
-    /// <summary>Does the operations of a transaction that is not refused.</summary>
-    public WriteEvaluation Perform(Transaction request)
+    private WriteEvaluation Perform(Transaction request)
     {
         keys.BeginCommand(maxValueBytes: int.MaxValue); // FindRefusal has checked the size
         LogPosition before = batch.LastPosition;

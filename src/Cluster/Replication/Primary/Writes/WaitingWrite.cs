@@ -73,7 +73,7 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
         WriteEvaluation evaluation = Evaluation!;
         var result = new WriteResult(
             evaluation.Status,
-            evaluation.IsSuccess ? evaluation.Version : default,
+            evaluation.Version,
             Node: "",
             evaluation.Detail,
             view.Timeline,
@@ -82,9 +82,13 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
             evaluation.IsReplay,
             evaluation.Pipelines,
             committed,
-            view.Primary.IncarnationId
+            view.Primary.IncarnationId,
+            Transactions: evaluation.Transactions?.Select(OutcomeOf).ToArray()
         );
         Answer(new WriteReply(result));
+
+        static TransactionOutcome OutcomeOf(WriteEvaluation one) =>
+            new(one.Status, one.Version, one.Detail, one.Results, one.Failed);
     }
 
     /// <summary>Refuses a write that is not in the log, because a large command runs.</summary>
@@ -121,9 +125,16 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
 
     private void Answer(WriteReply reply)
     {
-        if (_reply.TrySetResult(reply))
+        if (!_reply.TrySetResult(reply))
         {
-            instruments?.WriteAnswered(reply.Outcome);
+            return;
+        }
+
+        foreach (
+            WriteOutcome outcome in reply.Result.Transactions?.Select(static one => one.Outcome) ?? [reply.Outcome]
+        )
+        {
+            instruments?.WriteAnswered(outcome);
         }
     }
 }
@@ -131,7 +142,8 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
 /// <summary>The outcome of evaluating a write.</summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Version">
-/// The version of the write's last entry. For a transaction that changes nothing, the end of the log.
+/// The version of the write's last entry. For a transaction that changes nothing, the end of the log. Zero for a
+/// refusal.
 /// </param>
 /// <param name="Wrote">
 /// True if the write added entries to the log. These entries may be committed even if the write is never acknowledged.
@@ -141,6 +153,7 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
 /// <param name="Pipelines">The results of a <see cref="CommandRequest"/>, if it is acknowledged.</param>
+/// <param name="Transactions">The evaluation of each transaction of a <see cref="TransactionGroup"/>.</param>
 internal sealed record WriteEvaluation(
     WriteOutcome Status,
     LogPosition Version = default,
@@ -149,7 +162,8 @@ internal sealed record WriteEvaluation(
     int[]? Failed = null,
     string? Detail = null,
     bool IsReplay = false,
-    PipelineResult[]? Pipelines = null
+    PipelineResult[]? Pipelines = null,
+    WriteEvaluation[]? Transactions = null
 )
 {
     /// <summary>True if a command needs a second attempt with higher limits.</summary>

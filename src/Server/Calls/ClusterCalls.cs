@@ -1,20 +1,17 @@
 using System.Runtime.CompilerServices;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Entries;
-using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
-using Microsoft.Extensions.Logging;
 
-namespace Diststore.RedisApi.Cluster;
+namespace Diststore.Server.Calls;
 
 /// <summary>
-/// The cluster, as all sessions of a process see it. Repeats their reads while a <see cref="CommandWait"/> lasts.
+/// The cluster, as the clients of an API see it. Repeats their reads while a <see cref="RequestWait"/> lasts.
 /// Thread-safe.
 /// </summary>
-internal sealed class ClusterCalls
+public class ClusterCalls
 {
-    /// <summary>The reason in the error of a command whose time is up.</summary>
+    /// <summary>The reason in the error of a request whose time is up.</summary>
     public const string NoAnswer = "no primary answered in time";
 
     private static readonly ReadResult UnansweredRead = new(ReadOutcome.Unavailable, Entry: null, Node: "");
@@ -22,36 +19,29 @@ internal sealed class ClusterCalls
     private static readonly Refusal Unanswered = Refusal.Unavailable(NoAnswer);
 
     private volatile StrongBox<long>? _stoppingSince; // a timestamp
-    private volatile bool _needsKeyReports;
 
-    public ClusterCalls(
-        IDiststore store,
-        IMessageBus bus,
-        WaitTimes times,
-        TimeProvider time,
-        ILogger logger,
-        CancellationToken stopping
-    )
+    /// <param name="store">This node or gateway.</param>
+    /// <param name="times">The limits of the waits.</param>
+    /// <param name="time">The clock.</param>
+    /// <param name="stopping">See <see cref="Stopping"/>.</param>
+    public ClusterCalls(IDiststore store, WaitTimes times, TimeProvider time, CancellationToken stopping)
     {
         Store = store;
-        Bus = bus;
         Times = times;
         Time = time;
-        Logger = logger;
         Stopping = stopping;
         Reads = new OutageMonitor(this, ProbeAsync);
         stopping.Register(() => _stoppingSince = new(time.GetTimestamp()));
     }
 
+    /// <summary>This node or gateway. A call of it makes one attempt.</summary>
     public IDiststore Store { get; }
 
-    public IMessageBus Bus { get; }
-
+    /// <summary>The limits of the waits.</summary>
     public WaitTimes Times { get; }
 
+    /// <summary>The clock.</summary>
     public TimeProvider Time { get; }
-
-    public ILogger Logger { get; }
 
     /// <summary>Cancelled when the process begins to close its connections.</summary>
     public CancellationToken Stopping { get; }
@@ -68,13 +58,6 @@ internal sealed class ClusterCalls
     public bool HasLostPrimary =>
         Store.IsIsolated || Store.TimeWithoutPrimary >= Times.FailoverTimeout || Reads.HasTimedOut;
 
-    /// <summary>True while a client of this process tracks keys. See <see cref="KeyReport"/>.</summary>
-    public bool NeedsKeyReports
-    {
-        get => _needsKeyReports;
-        set => _needsKeyReports = value;
-    }
-
     /// <summary>Starts a loop that outlives the current request. The loop must handle its exceptions.</summary>
     public static void RunInBackground(Func<Task> loop)
     {
@@ -88,37 +71,37 @@ internal sealed class ClusterCalls
         );
     }
 
-    public CommandWait BeginRead(IWaitingClient? client) => new(Reads, client, Time.GetTimestamp());
+    /// <summary>Begins the wait of a read. <paramref name="client"/> is null for the process's own work.</summary>
+    public RequestWait BeginRead(IWaitingClient? client) => new(Reads, client, Time.GetTimestamp());
 
     /// <summary>Reads a key, from the local cache if possible.</summary>
-    public ValueTask<ReadResult> GetAsync(string key, IWaitingClient client)
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options, IWaitingClient client)
     {
-        ValueTask<ReadResult> first = Store.GetAsync(key);
+        ValueTask<ReadResult> first = Store.GetAsync(key, options);
         if (!first.IsCompletedSuccessfully)
         {
-            return GetAsync(key, first, BeginRead(client));
+            return GetAsync(key, options, first, BeginRead(client));
         }
 
         ReadResult read = first.Result;
-        return MultiGetResult.IsKnown(read) ? new(read) : GetAsync(key, new(read), BeginRead(client));
+        return IsFinal(read, options) ? new(read) : GetAsync(key, options, new(read), BeginRead(client));
     }
 
     /// <summary>
     /// Reads as many of the keys as fit into one result, at least one. A strong read takes all entries from the same
     /// state of the store.
     /// </summary>
-    public async ValueTask<MultiGetResult> ReadManyAsync(string[] keys, bool isStrong, IWaitingClient client)
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest request, IWaitingClient client)
     {
-        // A strong read never uses the local cache. NoStore also keeps the read from filling it.
-        var request = new MultiGetRequest(keys, new ReadOptions(IsStrong: isStrong, NoStore: isStrong));
-        CommandWait wait = BeginRead(client);
+        RequestWait wait = BeginRead(client);
 
         // Local caches can answer during an outage.
-        bool mayAttempt = !isStrong || await wait.BeginAttemptAsync();
+        bool mayAttempt = !request.Options.IsStrong || await wait.BeginAttemptAsync();
+        MultiGetResult result = UnansweredReads;
         while (mayAttempt)
         {
-            MultiGetResult result = await wait.ResultOfAsync(Store.ReadManyAsync(request), UnansweredReads);
-            if (MultiGetResult.IsKnown(result.Read))
+            result = await wait.ResultOfAsync(Store.ReadManyAsync(request), UnansweredReads);
+            if (IsFinal(result.Read, request.Options))
             {
                 return result;
             }
@@ -127,49 +110,43 @@ internal sealed class ClusterCalls
             mayAttempt = await wait.BeginAttemptAsync();
         }
 
-        return MultiGetResult.Failed(UnansweredRead with { Detail = wait.Reason });
+        return MultiGetResult.Failed(result.Read with { Detail = wait.Reason });
     }
 
-    /// <summary>Lists a page of keys. Throws <c>CommandException</c> if the wait ends first.</summary>
-    public async ValueTask<ListResult> ListAsync(ListQuery query, IWaitingClient client)
-    {
-        CommandWait wait = BeginRead(client);
-        return await RepeatAsync(wait, () => Store.ListAsync(query))
-            ?? throw Failure.NothingDone(wait.Reason).ToException();
-    }
+    /// <summary>Lists a page of keys.</summary>
+    public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, IWaitingClient client) =>
+        RepeatAsync(() => Store.ListAsync(query), client);
 
-    /// <summary>
-    /// Waits until the subscribers have the messages of a batch. Returns the receivers of each message, or null.
-    /// </summary>
-    public async Task<int[]?> DrainAsync(LogPosition publishedAt)
+    /// <summary>Repeats a call that changes nothing, until it is not refused or its wait ends.</summary>
+    protected async ValueTask<Reply<T>> RepeatAsync<T>(Func<ValueTask<Reply<T>>> call, IWaitingClient? client)
     {
-        var drain = new MessageRequest(MessageRequestKind.Drain, Position: publishedAt);
-        MessageReply? reply = await RepeatAsync(BeginRead(client: null), () => Bus.CallBrokerAsync(drain));
-        return reply?.Receivers;
-    }
-
-    // Returns null if the wait ends first.
-    private static async ValueTask<T?> RepeatAsync<T>(CommandWait wait, Func<ValueTask<Reply<T>>> call)
-        where T : class
-    {
+        RequestWait wait = BeginRead(client);
         while (await wait.BeginAttemptAsync())
         {
             Reply<T> reply = await wait.ResultOfAsync(call(), Unanswered);
             if (!reply.IsRefused)
             {
-                return reply.Value;
+                return reply;
             }
 
             wait.OnFailed(reply.Refusal.Text);
         }
 
-        return null;
+        return Refusal.Unavailable(wait.Reason);
     }
 
-    private async ValueTask<ReadResult> GetAsync(string key, ValueTask<ReadResult> first, CommandWait wait)
+    private static bool IsFinal(in ReadResult read, in ReadOptions options) =>
+        read.Outcome is not (ReadOutcome.Unavailable or ReadOutcome.Busy) || options.OnlyIfCached;
+
+    private async ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options,
+        ValueTask<ReadResult> first,
+        RequestWait wait
+    )
     {
         ReadResult read = await wait.ResultOfAsync(first, UnansweredRead);
-        while (!MultiGetResult.IsKnown(read))
+        while (!IsFinal(read, options))
         {
             wait.OnFailed(read.Detail);
             if (!await wait.BeginAttemptAsync())
@@ -177,7 +154,7 @@ internal sealed class ClusterCalls
                 return read with { Detail = wait.Reason };
             }
 
-            read = await wait.ResultOfAsync(Store.GetAsync(key), UnansweredRead);
+            read = await wait.ResultOfAsync(Store.GetAsync(key, options), UnansweredRead);
         }
 
         return read;

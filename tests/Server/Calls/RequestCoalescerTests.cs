@@ -1,26 +1,25 @@
 using System.Threading.Channels;
 using Diststore.Core.Concurrency;
-using Diststore.RedisApi.Cluster;
+using Diststore.Server.Calls;
 using Diststore.Tests.Common;
-using Diststore.Tests.Common.Redis;
 
-namespace Diststore.Server.Tests.RedisApi.Cluster;
+namespace Diststore.Server.Tests.Calls;
 
 /// <summary>The commit delay of a process. Each request takes 4 ms, and the clock moves only then.</summary>
-public sealed class PipelineCoalescerTests
+public sealed class RequestCoalescerTests
 {
     private const int Writers = 4;
 
     private readonly TestTime _time = new();
     private readonly Channel<Request> _requests = Channel.CreateUnbounded<Request>();
-    private readonly PipelineCoalescer _coalescer;
+    private readonly RequestCoalescer<string, bool> _coalescer;
 
-    public PipelineCoalescerTests() =>
-        _coalescer = new PipelineCoalescer(
+    public RequestCoalescerTests() =>
+        _coalescer = new(
             _time,
-            pipelines =>
+            (items, _) =>
             {
-                var request = new Request(pipelines.Count, new TaskCompletionSource<RequestOutcome>());
+                var request = new Request(items.Length, new TaskCompletionSource<bool>());
                 _requests.Writer.TryWrite(request);
                 return request.Outcome.Task;
             },
@@ -44,7 +43,7 @@ public sealed class PipelineCoalescerTests
             await RunInTurnsAsync();
             await AnswerAsync();
 
-            Send(pipelines: 1);
+            Send(items: 1);
 
             Assert.Equal(0, _requests.Reader.Count);
             await _time.FireAsync(TimeSpan.FromMilliseconds(3));
@@ -66,11 +65,11 @@ public sealed class PipelineCoalescerTests
         return sizes;
     }
 
-    private void Send(int pipelines)
+    private void Send(int items)
     {
-        for (int i = 0; i < pipelines; i++)
+        for (int i = 0; i < items; i++)
         {
-            _ = _coalescer.SendAsync([TestCommands.Parse("INCR n")], wait: null!, out _);
+            _ = _coalescer.SendAsync("a write", bytes: 100, wait: null!, out _);
         }
     }
 
@@ -78,9 +77,9 @@ public sealed class PipelineCoalescerTests
     {
         Request request = await _requests.Reader.ReadAsync().AsTask().WaitAsync(Eventually.Timeout);
         _time.Advance(TimeSpan.FromMilliseconds(4));
-        request.Outcome.SetResult(new RequestOutcome(Results: []));
-        return request.Pipelines;
+        request.Outcome.SetResult(true);
+        return request.Items;
     }
 
-    private sealed record Request(int Pipelines, TaskCompletionSource<RequestOutcome> Outcome);
+    private sealed record Request(int Items, TaskCompletionSource<bool> Outcome);
 }

@@ -1,29 +1,30 @@
 using Diststore.Core.Concurrency;
 
-namespace Diststore.RedisApi.Cluster;
+namespace Diststore.Server.Calls;
 
 /// <summary>
-/// Knows whether the primary serves the reads, or the writes, of this process. If a command fails or is delayed, the
-/// monitor sends <em>probes</em>, which are empty requests, until the primary serves one. Meanwhile commands wait here.
-/// Otherwise thousands of clients would send their pipelines again and again. Thread-safe.
+/// Knows whether the primary serves the reads, or the writes, of this process. If a request fails or is delayed, the
+/// monitor sends <em>probes</em>, which are empty requests, until the primary serves one. Meanwhile requests wait here.
+/// Otherwise thousands of clients would send theirs again and again. Thread-safe.
 /// </summary>
 /// <param name="cluster">The cluster.</param>
 /// <param name="probe">Sends a probe. Returns null if the primary has served it.</param>
-internal sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>> probe)
+public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>> probe)
 {
     private readonly Lock _lock = new();
     private Task? _probing; // guarded by _lock
     private volatile Outage? _outage; // null until a probe has failed
+    private volatile string? _reason; // of the last probe that has got an answer
 
-    public ClusterCalls Cluster => cluster;
+    internal ClusterCalls Cluster => cluster;
 
     /// <summary>Completes when the present outage ends. It is complete if there is none.</summary>
     public Task Recovery => _outage?.Probing ?? Task.CompletedTask;
 
-    /// <summary>The reason why the last probe has failed; null if there is no outage.</summary>
-    public string? Reason => _outage?.Reason;
+    /// <summary>The reason why a probe was refused; null if there is no outage, or no answer yet.</summary>
+    public string? Reason => _outage is null ? null : _reason;
 
-    /// <summary>True if no primary has answered for the failover timeout. Commands then fail at once.</summary>
+    /// <summary>True if no primary has answered for the failover timeout. Requests then fail at once.</summary>
     public bool HasTimedOut
     {
         get
@@ -58,7 +59,7 @@ internal sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure
         while (!cluster.HasStopped && await ProbeOnceAsync() is { } failure)
         {
             since = failure.IsBusy ? cluster.Time.GetTimestamp() : since;
-            _outage = new Outage(ended.Task, failure.Reason ?? ClusterCalls.NoAnswer, since);
+            _outage = new Outage(ended.Task, since);
             await Task.Delay(WaitTimes.RetryPause, cluster.Time);
         }
 
@@ -73,16 +74,25 @@ internal sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure
 
     private async Task<ProbeFailure?> ProbeOnceAsync()
     {
-        Task<ProbeFailure?> probing = probe();
+        Task<ProbeFailure?> probing = ProbeAndKeepReasonAsync();
         await probing.WaitAsync(WaitTimes.Probe, cluster.Time).IgnoreFailure();
-        return probing.IsCompletedSuccessfully ? await probing : new ProbeFailure(probing.Exception?.Message);
+        return probing.IsCompletedSuccessfully ? await probing : new ProbeFailure(Reason: null);
+    }
+
+    // A late answer counts too, because a node searches for a primary about as long as a probe may take.
+    private async Task<ProbeFailure?> ProbeAndKeepReasonAsync()
+    {
+        Task<ProbeFailure?> probing = probe();
+        await probing.IgnoreFailure();
+        _reason = probing.Exception?.Message ?? (await probing)?.Reason;
+        return await probing;
     }
 
     // Since is the timestamp from which no primary has answered.
-    private sealed record Outage(Task Probing, string Reason, long Since);
+    private sealed record Outage(Task Probing, long Since);
 }
 
 /// <summary>The failure of a probe.</summary>
 /// <param name="Reason">The reason, for clients; null if no answer came.</param>
 /// <param name="IsBusy">True if the primary has answered that it is busy, as during a large write.</param>
-internal sealed record ProbeFailure(string? Reason, bool IsBusy = false);
+public sealed record ProbeFailure(string? Reason, bool IsBusy = false);

@@ -1,39 +1,40 @@
 using Diststore.Core.Concurrency;
 
-namespace Diststore.RedisApi.Cluster;
+namespace Diststore.Server.Calls;
 
-/// <summary>The client of a waiting command.</summary>
-internal interface IWaitingClient
+/// <summary>The client of a waiting request.</summary>
+public interface IWaitingClient
 {
     /// <summary>
     /// Called each <see cref="WaitTimes.CheckPeriod"/> of the wait. Returns true if the client has given up, which it
-    /// may only if the command <paramref name="isDelayed"/>.
+    /// may only if the request <paramref name="isDelayed"/>.
     /// </summary>
     bool HasGivenUp(bool isDelayed);
 }
 
 /// <summary>
-/// The wait of one command for the cluster, over all its attempts. Every command waits by these rules. The wait ends
+/// The wait of one request for the cluster, over all its attempts. Every request waits by these rules. The wait ends
 /// if the outage has timed out, if <see cref="WaitTimes.MaxWait"/> has passed, if the client has given up, or if the
 /// process has stopped. Not thread-safe.
 /// </summary>
 /// <param name="outages">The monitor of the reads, or that of the writes.</param>
 /// <param name="client">The client; null for the work of the process itself.</param>
-/// <param name="began">The timestamp at which the command began to wait.</param>
-internal sealed class CommandWait(OutageMonitor outages, IWaitingClient? client, long began)
+/// <param name="began">The timestamp at which the request began to wait.</param>
+public sealed class RequestWait(OutageMonitor outages, IWaitingClient? client, long began)
 {
     private bool _hasWaited; // for an attempt, or for anything before the first one
     private Task? _probing; // after a failed attempt
     private TimeSpan _pause; // after it
     private string? _reason; // of the last failed attempt
 
+    /// <summary>The timestamp at which the request began to wait.</summary>
     public long Began => began;
 
-    /// <summary>The reason why the command has no result.</summary>
+    /// <summary>The reason why the request has no result.</summary>
     public string Reason => outages.Reason ?? _reason ?? ClusterCalls.NoAnswer;
 
-    /// <summary>True if only the client or an outage ends the wait, as for a large command that has begun.</summary>
-    public bool IsUnlimited { get; init; }
+    /// <summary>True if only the client or an outage ends the wait, as for a large write that has begun.</summary>
+    public bool IsUnlimited { get; set; }
 
     private ClusterCalls Cluster => outages.Cluster;
 

@@ -1,52 +1,47 @@
 using Diststore.Core.Concurrency;
-using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;
 
-namespace Diststore.RedisApi.Cluster;
+namespace Diststore.Server.Calls;
 
 /// <summary>
-/// Puts the small pipelines that arrive while a request is under way into the next one. They then share a call, an
+/// Puts the small items that arrive while a request is under way into the next one. They then share a call, an
 /// idempotency record and their timers. Thread-safe.
 /// </summary>
+/// <typeparam name="TItem">The work of one client: a Redis pipeline, or an HTTP write.</typeparam>
+/// <typeparam name="TOutcome">The outcome of a request.</typeparam>
 /// <param name="time">The clock.</param>
 /// <param name="send">Sends a request.</param>
 /// <param name="delay">
 /// Delays the next request further; null for queries, which need no fsync. Guarded by the lock.
 /// </param>
-internal sealed class PipelineCoalescer(
+public sealed class RequestCoalescer<TItem, TOutcome>(
     TimeProvider time,
-    Func<PipelineRequest, Task<RequestOutcome>> send,
+    Func<TItem[], WaitingClients, Task<TOutcome>> send,
     CommitDelay? delay = null
 )
 {
-    /// <summary>
-    /// The limit for the pipelines of a request, in bytes. It must count as a small write at the primary.
-    /// </summary>
-    public const int MaxBytes = Write.LargeWriteBytes - 1024;
+    // The limit for the items of a request. It must count as a small write at the primary.
+    internal const int MaxBytes = Write.LargeWriteBytes - 1024;
 
-    /// <summary>
-    /// The longest time for which a request collects pipelines. Otherwise one request to a node that hangs would hold
-    /// up all connections.
-    /// </summary>
-    public static readonly TimeSpan MaxCollectTime = TimeSpan.FromMilliseconds(20);
+    // The longest time for which a request collects items. Otherwise one request to a node that hangs would hold up all
+    // connections.
+    internal static readonly TimeSpan MaxCollectTime = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _lock = new();
     private Collecting? _collecting; // guarded by _lock
     private Task _lastSent = Task.CompletedTask; // guarded by _lock
 
-    /// <summary>
-    /// Sends a pipeline once. One that is too large to share a request gets its own.
-    /// </summary>
-    /// <param name="pipeline">The commands.</param>
-    /// <param name="wait">The wait of the pipeline.</param>
-    /// <param name="index">The index of the pipeline in the outcome.</param>
-    public Task<RequestOutcome> SendAsync(Command[] pipeline, CommandWait wait, out int index)
+    /// <summary>Sends an item once. One that is too large to share a request gets its own.</summary>
+    /// <param name="item">The item.</param>
+    /// <param name="bytes">Its size.</param>
+    /// <param name="wait">The wait of its client.</param>
+    /// <param name="index">The index of the item in the outcome.</param>
+    public Task<TOutcome> SendAsync(TItem item, int bytes, RequestWait wait, out int index)
     {
-        int bytes = Command.SizeOf(pipeline);
         if (bytes > MaxBytes)
         {
             index = 0;
-            return send(new PipelineRequest(pipeline, wait));
+            return send([item], new WaitingClients(wait));
         }
 
         Collecting collecting;
@@ -62,7 +57,9 @@ internal sealed class PipelineCoalescer(
 
             collecting = _collecting;
             previous = _lastSent;
-            index = collecting.Request.Add(pipeline, wait);
+            index = collecting.Items.Count;
+            collecting.Items.Add(item);
+            collecting.Waits.Add(wait);
             collecting.SizeBytes += bytes;
             if (delay?.OnArrived() == true)
             {
@@ -93,13 +90,13 @@ internal sealed class PipelineCoalescer(
             _lastSent = collecting.Outcome.Task;
         }
 
-        // An exception is not thrown here. SetFromTask passes it to the pipelines.
+        // An exception is not thrown here. SetFromTask passes it to the clients.
         long beganAt = time.GetTimestamp();
-        Task<RequestOutcome> sending = send(collecting.Request);
+        Task<TOutcome> sending = send([.. collecting.Items], new WaitingClients(collecting.Waits));
         await sending.IgnoreFailure();
         lock (_lock)
         {
-            delay?.OnAnswering(collecting.Request.Count, beganAt);
+            delay?.OnAnswering(collecting.Items.Count, beganAt);
         }
 
         collecting.Outcome.SetFromTask(sending);
@@ -122,13 +119,15 @@ internal sealed class PipelineCoalescer(
 
     private sealed class Collecting
     {
-        public PipelineRequest Request { get; } = new();
+        public List<TItem> Items { get; } = [];
+
+        public List<RequestWait> Waits { get; } = [];
 
         public int SizeBytes { get; set; }
 
         /// <summary>Ends the commit delay early; null if the request has none.</summary>
         public TaskCompletionSource? DelayEnd { get; set; }
 
-        public TaskCompletionSource<RequestOutcome> Outcome { get; } = new();
+        public TaskCompletionSource<TOutcome> Outcome { get; } = new();
     }
 }

@@ -1,12 +1,12 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 
-namespace Diststore.RedisApi.Cluster;
+namespace Diststore.Server.Calls;
 
-/// <summary>The times for which the commands of Redis clients wait, and how they depend on each other.</summary>
+/// <summary>The times for which the requests of clients wait, and how they depend on each other.</summary>
 /// <param name="FailoverTimeout">After this time without a primary, commands fail.</param>
 /// <param name="MaxCommandTime">The time limit of a large command.</param>
-internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTime)
+public sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTime)
 {
     /// <summary>The pause before an attempt is repeated.</summary>
     public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
@@ -53,7 +53,7 @@ internal sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTi
     public static readonly TimeSpan AckDelay = TimeSpan.FromSeconds(60);
 
     /// <summary>
-    /// The further delay after a <see cref="ClientGroup.LastForcedDisconnect"/>, in which a worker may close.
+    /// The further delay after a forced disconnect, in which a worker may close.
     /// </summary>
     public static readonly TimeSpan AckDelayAfterForcedDisconnect = TimeSpan.FromHours(1);
 

@@ -1,0 +1,112 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Reads;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Server.Calls;
+
+/// <summary>
+/// Deletes keys by prefix: lists a page, and deletes its keys by ordinary transactions. So a failover is only a pause,
+/// and no late attempt can delete a key that is written after the response. Thread-safe.
+/// </summary>
+public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender)
+{
+    // Each running request holds a page in memory. The others wait, at most one for each connection.
+    private const int MaxRunning = 16;
+
+    private const string BehindDatabases = DatabasePrefixes.Reserved + "\U0010FFFF";
+
+    // A request that has deleted keys begins no page after this time, so that it ends before its client gives up.
+    private static readonly TimeSpan MaxTime = TimeSpan.FromSeconds(2);
+
+    private readonly ConcurrencyLimiter _running = new(MaxRunning, int.MaxValue, cluster.Times.MaxWait, cluster.Time);
+
+    /// <summary>Deletes keys. One that is written meanwhile may be deleted or stay.</summary>
+    /// <param name="prefix">The prefix; empty for all keys. See <see cref="DatabasePrefixes.AreSparedBy"/>.</param>
+    /// <param name="limit">The maximum number of keys.</param>
+    /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
+    /// <param name="clientGone">Cancelled when the client hangs up.</param>
+    public Task<PrefixDeleteResult> DeleteAsync(
+        string prefix,
+        int limit,
+        object clientGroup,
+        CancellationToken clientGone
+    ) =>
+        _running.RunAsync(
+            () => DeletePagesAsync(prefix, limit, clientGroup, clientGone),
+            static () => Failed(WriteOutcome.Busy, "too many deletes by prefix are running", deleted: 0)
+        );
+
+    private static PrefixDeleteResult Failed(WriteOutcome outcome, string? reason, int deleted)
+    {
+        // Any other outcome would tell the client that nothing was done.
+        outcome = deleted > 0 ? WriteOutcome.Unknown : outcome;
+        string detail = $"{reason}; {deleted} keys were deleted before; try again";
+        return new(new WriteResult(outcome, Version: default, Node: "", detail), deleted, HasMore: true);
+    }
+
+    private async Task<PrefixDeleteResult> DeletePagesAsync(
+        string prefix,
+        int limit,
+        object clientGroup,
+        CancellationToken clientGone
+    )
+    {
+        long began = cluster.Time.GetTimestamp();
+        int deleted = 0;
+        string? after = null;
+        while (true)
+        {
+            var query = new ListQuery(prefix, after, Math.Min(limit - deleted, ListQuery.MaxLimit), IsStrong: true);
+            Reply<ListResult> page = await cluster.ListAsync(query, new CancellableClient(clientGone));
+            if (page.IsRefused)
+            {
+                return Failed(WriteOutcome.Unavailable, page.Refusal.Text, deleted);
+            }
+
+            WriteResult[] results = await Task.WhenAll(
+                page.Value.Keys.Where(listed => !IsSpared(listed.Key))
+                    .Select(static listed => new Write(listed.Key, Value: null))
+                    .Chunk(Transaction.MaxOperations)
+                    .Select(deletes =>
+                        sender.SendAsync(new Transaction(deletes, Conditions: []), clientGroup, clientGone)
+                    )
+            );
+            deleted += results.Sum(static one =>
+                one.Results?.Count(static key => key.Outcome == WriteOutcome.Deleted) ?? 0
+            );
+            WriteResult[] failures = Array.FindAll(results, static one => !one.IsAcknowledged);
+            if (failures.Length > 0)
+            {
+                WriteResult worst = failures.MaxBy(static one => one.Outcome == WriteOutcome.Unknown);
+                return Failed(worst.Outcome, worst.Detail, deleted);
+            }
+
+            // Otherwise each request would read all keys of the other databases.
+            after = page.Value.Next;
+            if (IsSpared(after) && KeyOrder.Instance.Compare(after, BehindDatabases) < 0)
+            {
+                after = BehindDatabases;
+            }
+
+            bool isTimeUp = deleted > 0 && cluster.Time.GetElapsedTime(began) >= MaxTime;
+            if (after is null || deleted >= limit || isTimeUp || clientGone.IsCancellationRequested)
+            {
+                LogPosition last = results.Select(static one => one.Version).Append(page.Value.Position).Max();
+                return new(new WriteResult(WriteOutcome.Done, last, page.Node), deleted, HasMore: after is not null);
+            }
+        }
+
+        bool IsSpared(string? key) => DatabasePrefixes.AreSparedBy(prefix) && DatabasePrefixes.IsReserved(key);
+    }
+}
+
+/// <summary>The result of a delete by prefix.</summary>
+/// <param name="Result">
+/// <see cref="WriteOutcome.Done"/> with a version that includes all deletes, or why the request has failed.
+/// </param>
+/// <param name="Deleted">The number of keys that were surely deleted.</param>
+/// <param name="HasMore">True if matching keys may remain.</param>
+public sealed record PrefixDeleteResult(WriteResult Result, int Deleted, bool HasMore);

@@ -1,0 +1,190 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Writes;
+
+namespace Diststore.Server.Calls;
+
+/// <summary>Finds the outcome of writes through a failover, for the HTTP API or the Redis ports. Thread-safe.</summary>
+/// <remarks>
+/// A request is sent once. If its answer is lost, it is <em>fenced</em>: the primary returns the results from the
+/// request's idempotency record, or makes sure that the request never runs. The caller then puts each write that was
+/// certainly not done into a new request. Only a write with its client's own idempotency key is repeated as it is.
+/// </remarks>
+public sealed class WriteCalls
+{
+    private const int HashBytes = 32; // the size of a SHA-256: of an idempotency key's hash, and of a fingerprint
+
+    // A fingerprint detects an idempotency key that is reused for another request. A random key needs none.
+    private static readonly byte[] NoFingerprint = new byte[HashBytes];
+
+    private static readonly WriteResult Unanswered = new(WriteOutcome.Unknown, Version: default, Node: "");
+
+    // A committed position from the replies to recent writes. Each new idempotency token carries this position.
+    private readonly RecentPosition _recentPosition;
+
+    private readonly ClusterCalls _cluster;
+    private readonly Random _random;
+    private volatile KnownPrimary? _primary;
+
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="random">Creates idempotency tokens. Must be thread-safe if callers run on several threads.</param>
+    public WriteCalls(ClusterCalls cluster, Random random)
+    {
+        _cluster = cluster;
+        _random = random;
+        _recentPosition = new RecentPosition(cluster.Time);
+        Outages = new OutageMonitor(cluster, ProbeAsync);
+    }
+
+    /// <summary>The monitor of the writes.</summary>
+    public OutageMonitor Outages { get; }
+
+    /// <summary>The writes for which later writes must wait.</summary>
+    public AbandonedWrites Abandoned { get; } = new();
+
+    /// <summary>The incarnation id of the primary that has answered last.</summary>
+    public Guid? LastPrimary => _primary?.Id;
+
+    /// <summary>Begins the wait of a write. <paramref name="client"/> is null for the process's own work.</summary>
+    public RequestWait BeginWrite(IWaitingClient? client) => new(Outages, client, _cluster.Time.GetTimestamp());
+
+    /// <summary>
+    /// Waits until a new token has a position, without which the primary refuses it. That spares a large write a second
+    /// transfer. Returns false if the wait ends first.
+    /// </summary>
+    public async ValueTask<bool> WaitForPositionAsync(RequestWait wait) =>
+        _recentPosition.Value is not null || await wait.UntilAsync(Outages.ProbeAsync());
+
+    /// <summary>Returns a short-lived token with a random key.</summary>
+    public IdempotencyToken NewToken()
+    {
+        Span<byte> hash = stackalloc byte[HashBytes];
+        _random.NextBytes(hash);
+        string recordKey = SystemKeys.IdempotencyRecord(hash);
+        return new IdempotencyToken(recordKey, NoFingerprint, IdempotencyToken.MaxShortLifetime, _recentPosition.Value);
+    }
+
+    /// <summary>
+    /// Sends a request once, and fences it if the answer is lost. Its token comes from <see cref="NewToken"/>. A request
+    /// without a token cannot be fenced.
+    /// </summary>
+    public async Task<FencedResult> SendOnceAsync(WriteRequest request, WaitingClients clients)
+    {
+        // The write of a client that has gone must not take effect late. But a large command is never cancelled.
+        // Otherwise a client whose timeout is shorter than the command could never complete it.
+        using var abandoned = new CancellationTokenSource();
+        clients.OnAbandoned = abandoned.Cancel;
+        bool isLarge = request is CommandRequest { IsLarge: true };
+        RequestWait wait = BeginWrite(clients);
+        WriteResult result = await AttemptAsync(request, wait, isLarge ? CancellationToken.None : abandoned.Token);
+        if (result.Outcome != WriteOutcome.Unknown || request.IdempotencyToken is null)
+        {
+            return new FencedResult(result);
+        }
+
+        wait = BeginWrite(clients);
+        Task<WriteResult> fencing = FenceAsync(request.As(Attempt.Fence));
+        result = await wait.ResultOfAsync(new(fencing), Unanswered);
+        return result.Outcome switch
+        {
+            WriteOutcome.Unknown => new FencedResult(result with { Detail = wait.Reason }, fencing),
+            WriteOutcome.PositionExpired => new FencedResult(Forgotten),
+            _ => new FencedResult(result),
+        };
+    }
+
+    /// <summary>
+    /// Sends a write that has its client's idempotency key, until it has an outcome or the wait ends. It is never
+    /// fenced, because the client may repeat it too.
+    /// </summary>
+    public async Task<WriteResult> RepeatAsync(WriteRequest request, RequestWait wait, CancellationToken clientGone)
+    {
+        bool isInDoubt = false;
+        while (await wait.BeginAttemptAsync() && !clientGone.IsCancellationRequested)
+        {
+            // The position must be from before the first attempt that may have been done.
+            request = isInDoubt ? request.As(Attempt.Repeat) : request.WithPosition(_recentPosition.Value);
+            WriteResult result = await AttemptAsync(request, wait, clientGone);
+            isInDoubt |= result.Outcome == WriteOutcome.Unknown;
+            switch (result.Outcome)
+            {
+                case WriteOutcome.Unknown or WriteOutcome.Unavailable:
+                case WriteOutcome.Busy when isInDoubt:
+                    wait.OnFailed(result.Detail, request.IsChunked);
+                    break;
+                case WriteOutcome.PositionExpired when isInDoubt:
+                    return Forgotten;
+                case WriteOutcome.PositionExpired:
+                    break;
+                default:
+                    return result;
+            }
+        }
+
+        return isInDoubt ? Unanswered with { Detail = wait.Reason } : NotDone(wait);
+    }
+
+    /// <summary>Returns the result of a write whose wait has ended before it was done.</summary>
+    internal static WriteResult NotDone(RequestWait wait) =>
+        new(WriteOutcome.Unavailable, Version: default, Node: "", wait.Reason);
+
+    private static WriteResult Forgotten => Unanswered with { Detail = "the primary no longer remembers its outcome" };
+
+    private async Task<WriteResult> AttemptAsync(WriteRequest request, RequestWait wait, CancellationToken abandoned)
+    {
+        wait.IsUnlimited = request.IsChunked;
+        WriteResult result = await wait.ResultOfAsync(WriteAsync(request, abandoned), Unanswered);
+        wait.IsUnlimited = false;
+
+        // The primary refuses a token without a position, so such a request is never in doubt.
+        bool isRefused = result.Outcome == WriteOutcome.Unknown && request.IdempotencyToken is { Position: null };
+        return isRefused ? result with { Outcome = WriteOutcome.Unavailable } : result;
+    }
+
+    // Goes on after the clients have given up, because their next writes wait for it. The fence keeps the position of
+    // the first attempt, by which the primary tells whether the idempotency record may have expired.
+    private async Task<WriteResult> FenceAsync(WriteRequest fence)
+    {
+        while (!_cluster.HasStopped)
+        {
+            WriteResult result = await WriteAsync(fence);
+            if (result.Outcome is not (WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy))
+            {
+                return result;
+            }
+
+            Task probing = Outages.ProbeAsync();
+            await Task.Delay(WaitTimes.RetryPause, _cluster.Time);
+            await probing;
+        }
+
+        return Unanswered;
+    }
+
+    // A primary that accepts writes answers a token without a position with its committed position, and writes nothing.
+    private async Task<ProbeFailure?> ProbeAsync()
+    {
+        WriteResult result = await WriteAsync(new CommandRequest([], NewToken() with { Position = null }));
+        return result.Committed is null ? new ProbeFailure(result.Detail, result.Outcome == WriteOutcome.Busy) : null;
+    }
+
+    private async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken abandoned = default)
+    {
+        WriteResult result = await _cluster.Store.WriteAsync(request, abandoned);
+        if (result.Committed is not null && result.Primary != LastPrimary)
+        {
+            _primary = new KnownPrimary(result.Primary);
+        }
+
+        _recentPosition.Update(result);
+        return result;
+    }
+
+    private sealed record KnownPrimary(Guid Id);
+}
+
+/// <summary>The result of a request, and of its fence if it needed one.</summary>
+/// <param name="Result">The result.</param>
+/// <param name="Fencing">If the fence is still under way, completes when the request can no longer take effect.</param>
+public sealed record FencedResult(WriteResult Result, Task? Fencing = null);
