@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Gateways;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Gateway.Settings;
 

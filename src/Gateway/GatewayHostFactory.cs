@@ -62,7 +62,7 @@ internal static class GatewayHostFactory
         services.AddSingleton<IDiststore>(GetStore);
         services.AddSingleton<IMessageBus>(GetStore);
         services.AddSingleton<IClusterAdmin>(GetOperatorCalls);
-        services.AddSingleton<ILocalEntries>(GetOperatorCalls);
+        services.AddSingleton<INamedNodeEntries>(GetOperatorCalls);
         services.AddSingleton<IConfigurationChanger>(GetOperatorCalls);
         services.AddSingleton<IClusterEvents>(GetOperatorCalls);
         services.AddSingleton<IClusterStats>(static provider => new CachedClusterStats(

@@ -19,7 +19,7 @@ internal sealed partial class OperatorCalls(
     CallLimiters limiters,
     StatsReporter reporter,
     ILogger<OperatorCalls> logger
-) : IClusterAdmin, ILocalEntries, IClusterStats, IClusterEvents, IConfigurationChanger
+) : IClusterAdmin, INamedNodeEntries, IClusterStats, IClusterEvents, IConfigurationChanger
 {
     private const string NoReplyReason = "the node did not answer, so the outcome is unknown; check GET /v1/cluster";
 

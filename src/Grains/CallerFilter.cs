@@ -1,7 +1,7 @@
 using System.Collections.Frozen;
 using System.Diagnostics.Metrics;
 using System.Reflection;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Contracts;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;

@@ -1,6 +1,6 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Registry;
-using Diststore.Cluster.Replication;
 using Diststore.Contracts;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;

@@ -139,7 +139,7 @@ public static class DiststoreHttp
 
     /// <summary>
     /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
-    /// <see cref="ILocalEntries"/>, <see cref="IClusterAdmin"/>, <see cref="IClusterStats"/> and
+    /// <see cref="INamedNodeEntries"/>, <see cref="IClusterAdmin"/>, <see cref="IClusterStats"/> and
     /// <see cref="IClusterEvents"/>, and for changes of the configuration an <c>IConfigurationChanger</c>.
     /// </summary>
     public static void UseDiststore(this WebApplication app)

@@ -5,7 +5,6 @@ using System.Net.Sockets;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Configuration;
 using Diststore.Redis.Resp;
-using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Access;
 using Diststore.Server.Calls;

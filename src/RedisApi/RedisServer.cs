@@ -8,7 +8,6 @@ using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Access;
-using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Hosting;

@@ -360,7 +360,7 @@ public sealed partial class RocksStore : IStore
 
     /// <inheritdoc/>
     public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
-        State.LocalEntries == 0 ? default : _reader.ReadFromRocksDbAsync(ColumnFamily.Local, key);
+        State.LocalOnlyEntries == 0 ? default : _reader.ReadFromRocksDbAsync(ColumnFamily.Local, key);
 
     /// <inheritdoc/>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>

@@ -53,7 +53,7 @@ internal sealed class StorageInstruments : IDisposable
     public void Observe(Func<StoreState> state)
     {
         AddGauge("diststore.storage.entries", "{entry}", "Applied entries without tombstones.", () => state().Entries);
-        AddGauge("diststore.storage.local_entries", "{entry}", "Local-only entries.", () => state().LocalEntries);
+        AddGauge("diststore.storage.local_entries", "{entry}", "Local-only entries.", () => state().LocalOnlyEntries);
         AddGauge("diststore.storage.pending", "{batch}", "Batches persisted but not applied.", () =>
             state().Pending.Count
         );

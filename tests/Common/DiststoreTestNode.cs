@@ -1,7 +1,7 @@
 using System.Net;
 using Diststore.Client;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
@@ -112,7 +112,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             services.GetRequiredService<IRequestStats>()
         ));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(node.Name));
-        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin).AddSingleton(node.LocalEntries);
+        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin).AddSingleton(node.NamedNodeEntries);
         WebApplication app = builder.Build();
         app.UseDiststore();
         return app;

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Replication;
 

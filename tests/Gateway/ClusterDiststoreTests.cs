@@ -1,6 +1,5 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Gateways;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
@@ -9,7 +8,6 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
 using Diststore.Gateway.Settings;
-using Diststore.Tests.Common;
 
 namespace Diststore.Gateway.Tests;
 

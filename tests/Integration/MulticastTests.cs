@@ -1,6 +1,6 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Views;
 using Diststore.Tests.Common;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Contracts;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Views;

@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;

@@ -67,6 +67,7 @@ public sealed partial class LayerTests
     private static readonly string[][] ClusterLayers =
     [
         ["Caching", "Registry", "Paxos"],
+        ["Context"],
         ["Replication"],
         ["Nodes"],
         ["Gateways"],
@@ -186,7 +187,7 @@ public sealed partial class LayerTests
         string[][] upsideDown = [.. ClusterLayers.AsEnumerable().Reverse()];
 
         Assert.Contains(
-            "Diststore.Cluster.Nodes.Node uses Diststore.Cluster.Replication.NodeContext",
+            "Diststore.Cluster.Nodes.Node uses Diststore.Cluster.Context.NodeContext",
             FindViolations("Diststore.Cluster", upsideDown)
         );
     }

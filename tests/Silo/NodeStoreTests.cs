@@ -34,6 +34,6 @@ public sealed class NodeStoreTests : IDisposable
 
         Directory.Delete(obstacle);
         await using var next = new NodeStore(settings, NullLoggerFactory.Instance, EventRecorder.None);
-        Assert.Equal(1, next.Current!.State.LocalEntries);
+        Assert.Equal(1, next.Current!.State.LocalOnlyEntries);
     }
 }

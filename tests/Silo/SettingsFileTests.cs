@@ -1,5 +1,5 @@
 using System.Runtime.Versioning;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;

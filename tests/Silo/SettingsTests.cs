@@ -1,5 +1,5 @@
 using System.Net;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Model.Commands;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;

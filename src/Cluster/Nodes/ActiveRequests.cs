@@ -1,4 +1,4 @@
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Model.Stores;
 
 namespace Diststore.Cluster.Nodes;

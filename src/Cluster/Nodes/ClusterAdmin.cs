@@ -1,6 +1,6 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Health;
 using Diststore.Cluster.Nodes.Reads;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;

@@ -1,4 +1,4 @@
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
@@ -11,7 +11,7 @@ namespace Diststore.Cluster.Nodes;
 /// Passes a request in which a user names a node to that node. Without a name, this node handles the request itself.
 /// Thread-safe.
 /// </summary>
-internal sealed class NamedNodeClient(NodeContext context, PeerCalls self) : ILocalEntries
+internal sealed class NamedNodeClient(NodeContext context, PeerCalls self) : INamedNodeEntries
 {
     private const int MaxRunningCalls = 4;
     private const int MaxWaitingCalls = 1024;

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Handlers;
 using Diststore.Cluster.Nodes.Health;
 using Diststore.Cluster.Nodes.LocalOnly;
@@ -45,7 +46,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly ActiveRequests _activeRequests; // thread-safe
     private readonly DatagramReceiver _datagrams; // thread-safe
     private readonly RoleManager _roleManager;
-    private readonly LocalLookup _localLookup; // thread-safe
+    private readonly OwnDataLookup _ownDataLookup; // thread-safe
     private readonly InvalidationSender _invalidations;
     private readonly InvalidationPoller _poller;
     private readonly ClusterObserver _observer;
@@ -120,11 +121,11 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         );
 
         // Reads.
-        _localLookup = new LocalLookup(_context, _roleManager, cache);
+        _ownDataLookup = new OwnDataLookup(_context, _roleManager, cache);
         var queries = new PendingQueries(_context, channel, monitor);
-        var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
+        var responder = new WhoHasResponder(channel, _roleManager, _ownDataLookup, _context);
         _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, monitor, _gatewayFeed);
-        var fetchHandler = new FetchHandler(_roleManager, _localLookup);
+        var fetchHandler = new FetchHandler(_roleManager, _ownDataLookup);
         var fetcher = new PeerFetcher(_context, fetchHandler);
         var readPath = new ReadPath(_context, _roleManager, _locator, _observer, queries, monitor, fetcher, _poller);
         var multiGetFetcher = new MultiGetFetcher(_locator, fetcher, _poller, readPath);
@@ -145,7 +146,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var asNamed = new NamedNodeHandler(_context, _roleManager, _roleChanges, _poller, _reads);
         Calls = new PeerCalls(asPeer, asPrimary, asPeer, asPrimary, asNamed, asNamed);
         var namedNodes = new NamedNodeClient(_context, Calls);
-        LocalEntries = namedNodes;
+        NamedNodeEntries = namedNodes;
         Admin = new ClusterAdmin(this, _context, namedNodes, _activeRequests, _locator, _roleChanges, _statusReporter);
 
         SubscribeParts();
@@ -171,7 +172,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     public IClusterAdmin Admin { get; }
 
     /// <summary>Answers the requests for the entries of a node that the user names.</summary>
-    public ILocalEntries LocalEntries { get; }
+    public INamedNodeEntries NamedNodeEntries { get; }
 
     /// <summary>The node's name, its store id and its current incarnation.</summary>
     public MasterId Id => _context.Self;
@@ -403,7 +404,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// Returns the header of each key that this node holds, as an in-sync master or in the local cache; otherwise null.
     /// Thread-safe.
     /// </summary>
-    public ValueTask<EntryHeader?[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
+    public ValueTask<EntryHeader?[]> HoldsAsync(IReadOnlyList<string> keys) => _ownDataLookup.HoldsAsync(keys);
 
     /// <summary>Returns the state of the disk. Thread-safe. Blocks while the disk hangs.</summary>
     public DiskStats ReadDiskStats() => _context.Store.ReadDiskStats();
@@ -425,7 +426,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             _context,
             _roleManager,
             _activeRequests,
-            _localLookup,
+            _ownDataLookup,
             _poller,
             readPath,
             new SnapshotBatcher(_primaryClient.AskForSnapshotAsync, Name, _locator.Timeout, time),

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Diststore.Cluster.Context;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;

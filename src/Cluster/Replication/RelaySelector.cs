@@ -1,11 +1,7 @@
+using Diststore.Cluster.Context;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Cluster.Replication;
-
-/// <summary>The node that passes all calls of this node on to the primary.</summary>
-/// <param name="Name">The name of the relay.</param>
-/// <param name="Primary">The name of the primary.</param>
-internal sealed record Relay(string Name, string Primary);
 
 /// <summary>
 /// Selects a <see cref="Relay"/> while this node does not reach the primary, but another node does.

@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Cluster.Replication.Secondary;

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.HttpApi.Authorization;

@@ -18,7 +18,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// refused halfway.
 /// </summary>
 internal sealed class NodeKeyRoutes(
-    ILocalEntries localEntries,
+    INamedNodeEntries namedNodeEntries,
     HttpApiOptions options,
     LimitsOptions limits,
     TimeProvider time,
@@ -175,7 +175,10 @@ internal sealed class NodeKeyRoutes(
         }
 
         // WaitAsync is needed because a call to another node can ignore the cancellation token.
-        return await localEntries.GetKeysAsync(node, after, cancellationToken).AsTask().WaitAsync(cancellationToken);
+        return await namedNodeEntries
+            .GetKeysAsync(node, after, cancellationToken)
+            .AsTask()
+            .WaitAsync(cancellationToken);
     }
 
     // The page may be empty although more keys follow. Its Next is null once no key with the prefix can follow.

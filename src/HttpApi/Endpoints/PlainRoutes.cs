@@ -21,7 +21,7 @@ namespace Diststore.HttpApi.Endpoints;
 internal sealed class PlainRoutes(
     ClusterCalls cluster,
     IdempotentWriter writer,
-    ILocalEntries localEntries,
+    INamedNodeEntries namedNodeEntries,
     ServerOptions options
 )
 {
@@ -57,7 +57,7 @@ internal sealed class PlainRoutes(
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        return _responses.WriteAsync(context, localEntries.GetLocalAsync(node, key));
+        return _responses.WriteAsync(context, namedNodeEntries.GetLocalAsync(node, key));
     }
 
     /// <summary>Handles <c>POST /{key}</c> with the value as the body.</summary>
@@ -126,7 +126,7 @@ internal sealed class PlainRoutes(
             return;
         }
 
-        WriteResult result = await localEntries.DeleteLocalAsync(node, key);
+        WriteResult result = await namedNodeEntries.DeleteLocalAsync(node, key);
         await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
     }
 
@@ -219,7 +219,7 @@ internal sealed class PlainRoutes(
         WriteResult result;
         if (isLocalOnly)
         {
-            result = await localEntries.PutLocalAsync(node, write.Key, write.Value!, write.ContentType);
+            result = await namedNodeEntries.PutLocalAsync(node, write.Key, write.Value!, write.ContentType);
         }
         else
         {

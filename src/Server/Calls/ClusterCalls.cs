@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
@@ -9,6 +10,7 @@ namespace Diststore.Server.Calls;
 /// The cluster, as the clients of an API see it. Repeats their reads while a <see cref="RequestWait"/> lasts.
 /// Thread-safe.
 /// </summary>
+[SuppressMessage("Design", "MA0053", Justification = "The Redis ports add their own calls.")]
 public class ClusterCalls
 {
     /// <summary>The reason in the error of a request whose time is up.</summary>

@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Health;
@@ -225,7 +225,7 @@ internal sealed partial class NodeHostFactory(
         services.AddSingleton<IMessageBus>(GetNode);
         services.AddSingleton<IRedisLocator>(GetNode);
         services.AddSingleton(static provider => provider.GetRequiredService<Node>().Admin);
-        services.AddSingleton(static provider => provider.GetRequiredService<Node>().LocalEntries);
+        services.AddSingleton(static provider => provider.GetRequiredService<Node>().NamedNodeEntries);
         services.AddSingleton<IConfigurationChanger, ConfigurationChanger>();
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();

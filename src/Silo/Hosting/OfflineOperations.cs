@@ -176,7 +176,7 @@ internal static class OfflineOperations
         try
         {
             StoreState state = RocksStore.ReadState(settings.ToStoreOptions());
-            return $"It has {KeyCountText.Of(state.Entries)} and {FormatCount(state.LocalEntries)} local-only ones, "
+            return $"It has {KeyCountText.Of(state.Entries)} and {FormatCount(state.LocalOnlyEntries)} local-only ones, "
                 + $"and its log ends at {state.Last}.";
         }
         catch (StoreOpenException exception)

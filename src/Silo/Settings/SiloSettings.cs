@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Paxos;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Commands;
 using Diststore.Redis;
 using Diststore.Server.Connections.Cluster;

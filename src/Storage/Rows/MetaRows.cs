@@ -183,7 +183,7 @@ internal static class MetaRows
             .Long(state.HighestEpoch)
             .Id(state.Timeline)
             .Long(state.Entries)
-            .Long(state.LocalEntries)
+            .Long(state.LocalOnlyEntries)
             .Long(state.LiveBytes)
             .Long(state.LocalBytes);
         WriteIdempotencyRange(row, state.Idempotency);
@@ -205,7 +205,7 @@ internal static class MetaRows
             HighestEpoch = reader.Long(),
             Timeline = reader.Id(),
             Entries = reader.Long(),
-            LocalEntries = reader.Long(),
+            LocalOnlyEntries = reader.Long(),
             LiveBytes = reader.Long(),
             LocalBytes = reader.Long(),
             Idempotency = ReadIdempotencyRange(ref reader),

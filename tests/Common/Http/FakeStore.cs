@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model;
@@ -15,7 +15,7 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Tests.Common.Http;
 
 /// <summary>A cluster of one node, <c>n1</c>, in a dictionary.</summary>
-internal sealed class FakeStore : IDiststore, ILocalEntries, IClusterAdmin, IClusterEvents
+internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, IClusterEvents
 {
     public const string Name = "n1";
 

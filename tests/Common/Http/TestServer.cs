@@ -79,7 +79,7 @@ public sealed class TestServer : IAsyncDisposable
         builder
             .Services.AddSingleton<IClusterEvents>(store)
             .AddSingleton<IDiststore>(store)
-            .AddSingleton<ILocalEntries>(store)
+            .AddSingleton<INamedNodeEntries>(store)
             .AddSingleton<IClusterAdmin>(store);
         WebApplication app = builder.Build();
         if (outage is null)

@@ -1,5 +1,5 @@
 using CsCheck;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 
 namespace Diststore.Core.Tests.Concurrency;
 

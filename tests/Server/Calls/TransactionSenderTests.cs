@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;

@@ -1,6 +1,6 @@
 using System.Globalization;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;

@@ -1,6 +1,5 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Gateways;
-using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;

@@ -1,6 +1,6 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Registry;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
@@ -121,7 +121,7 @@ public sealed class LocalReadTests
 
         string[] KeysOf(SimNode host) =>
             _cluster
-                .Call(host, static node => node.LocalEntries.GetKeysAsync(node: null, after: null, default))
+                .Call(host, static node => node.NamedNodeEntries.GetKeysAsync(node: null, after: null, default))
                 .Value!.Keys;
     }
 

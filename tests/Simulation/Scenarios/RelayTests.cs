@@ -38,7 +38,7 @@ public sealed class RelayTests
         Assert.Equal(ReadOutcome.NotFound, _cluster.Call(cut, static node => node.GetAsync("missing")).Outcome);
         Assert.Equal(
             ReadOutcome.Found,
-            _cluster.Call(cut, node => node.LocalEntries.GetLocalAsync(Primary.Name, "key")).Outcome
+            _cluster.Call(cut, node => node.NamedNodeEntries.GetLocalAsync(Primary.Name, "key")).Outcome
         );
         Assert.Equal(["*2", "key", "other"], Send(cut, "KEYS *"));
         Assert.Equal(["*2", "\u0002", "\u0001"], Send(cut, "MGET key other"));

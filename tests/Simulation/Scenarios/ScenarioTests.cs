@@ -80,34 +80,34 @@ public sealed class ScenarioTests
 
         Assert.Equal(
             ReadOutcome.Unavailable,
-            Call(AnyNode, node => node.LocalEntries.GetLocalAsync(paused.Name, "key")).Outcome
+            Call(AnyNode, node => node.NamedNodeEntries.GetLocalAsync(paused.Name, "key")).Outcome
         );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.LocalEntries.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
+            Call(AnyNode, node => node.NamedNodeEntries.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
         );
         Assert.Equal(
             WriteOutcome.Unknown,
-            Call(AnyNode, node => node.LocalEntries.DeleteLocalAsync(paused.Name, "key")).Outcome
+            Call(AnyNode, node => node.NamedNodeEntries.DeleteLocalAsync(paused.Name, "key")).Outcome
         );
         Assert.Equal(
             RefusalCode.Unavailable,
-            Call(AnyNode, node => node.LocalEntries.GetKeysAsync(paused.Name, null)).Refusal?.Code
+            Call(AnyNode, node => node.NamedNodeEntries.GetKeysAsync(paused.Name, null)).Refusal?.Code
         );
         Assert.NotNull(Call(AnyNode, node => node.Admin.StepDownAsync(paused.Name)).Doubt);
         Assert.Null(Call(AnyNode, node => node.Admin.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
 
         Assert.Equal(
             ReadOutcome.UnknownNode,
-            Call(AnyNode, node => node.LocalEntries.GetLocalAsync("unknown", "key")).Outcome
+            Call(AnyNode, node => node.NamedNodeEntries.GetLocalAsync("unknown", "key")).Outcome
         );
         Assert.Equal(
             WriteOutcome.UnknownNode,
-            Call(AnyNode, node => node.LocalEntries.PutLocalAsync("unknown", "key", [1], null)).Outcome
+            Call(AnyNode, node => node.NamedNodeEntries.PutLocalAsync("unknown", "key", [1], null)).Outcome
         );
         Assert.Equal(
             RefusalCode.UnknownNode,
-            Call(AnyNode, node => node.LocalEntries.GetKeysAsync("unknown", null)).Refusal?.Code
+            Call(AnyNode, node => node.NamedNodeEntries.GetKeysAsync("unknown", null)).Refusal?.Code
         );
     }
 

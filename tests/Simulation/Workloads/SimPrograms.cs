@@ -1,7 +1,6 @@
 using System.Globalization;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
-using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Calls;
 using Diststore.Simulation.Harness;

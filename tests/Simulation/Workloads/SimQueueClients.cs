@@ -1,7 +1,6 @@
 using System.Globalization;
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Entries;
-using Diststore.RedisApi.Cluster;
 using Diststore.Server.Calls;
 using Diststore.Simulation.Harness;
 

@@ -66,7 +66,7 @@ public sealed class BackupTests : IDisposable
             state with
             {
                 View = null,
-                LocalEntries = 0,
+                LocalOnlyEntries = 0,
                 LocalBytes = 0,
                 Epochs = restored.State.Epochs,
                 Timeline = restored.State.Timeline,

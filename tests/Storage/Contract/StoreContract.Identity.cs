@@ -33,7 +33,7 @@ public abstract partial class StoreContract
 
         await Store.ForgetViewAsync(epoch: 7, Guid.Empty);
         Store = await ReopenTrackedAsync(Store);
-        Assert.Equal(StoreState.Empty with { LocalEntries = 1, LocalBytes = 6 }, Store.State);
+        Assert.Equal(StoreState.Empty with { LocalOnlyEntries = 1, LocalBytes = 6 }, Store.State);
     }
 
     [Fact]

@@ -21,9 +21,9 @@ public abstract partial class StoreContract
         Assert.Null(await Store.ReadLocalOnlyAsync("a"));
         Assert.Equal("1", Text(await Store.ReadAsync("a")));
         Assert.Equal(["b"], (await Store.ScanLocalOnlyAsync(null, null, int.MaxValue)).Keys);
-        Assert.Equal((1L, 2L), (Store.State.LocalEntries, Store.State.LocalBytes));
+        Assert.Equal((1L, 2L), (Store.State.LocalOnlyEntries, Store.State.LocalBytes));
         Assert.True(await Store.DeleteLocalOnlyAsync("b"));
-        Assert.Equal((0L, 0L), (Store.State.LocalEntries, Store.State.LocalBytes));
+        Assert.Equal((0L, 0L), (Store.State.LocalOnlyEntries, Store.State.LocalBytes));
         Assert.Equal(WriteOutcome.Created, await Store.PutLocalOnlyAsync(Local("b", "2")));
     }
 
@@ -37,7 +37,7 @@ public abstract partial class StoreContract
         Assert.Equal(4, Store.State.LocalBytes);
         await WriteAsync(Store, 1, Put("a", "1"));
         Store = await ReopenTrackedAsync(Store);
-        Assert.Equal((2L, 4L), (Store.State.LocalEntries, Store.State.LocalBytes));
+        Assert.Equal((2L, 4L), (Store.State.LocalOnlyEntries, Store.State.LocalBytes));
     }
 
     [Fact]
@@ -54,7 +54,7 @@ public abstract partial class StoreContract
         Assert.Equal(WriteOutcome.Replaced, await Store.PutLocalOnlyAsync(Local("a", "34"), maxBytes: 1));
         Assert.Equal(WriteOutcome.Replaced, await Store.PutLocalOnlyAsync(Local("a", "5"), maxBytes: 1));
         Assert.Equal(WriteOutcome.Created, await Store.PutLocalOnlyAsync(Local("b", ""), maxBytes: 3));
-        Assert.Equal((2L, 3L), (Store.State.LocalEntries, Store.State.LocalBytes));
+        Assert.Equal((2L, 3L), (Store.State.LocalOnlyEntries, Store.State.LocalBytes));
     }
 
     [Fact]
@@ -71,7 +71,7 @@ public abstract partial class StoreContract
                 )
         );
 
-        Assert.Equal((20L, 200L), (Store.State.LocalEntries, Store.State.LocalBytes));
+        Assert.Equal((20L, 200L), (Store.State.LocalOnlyEntries, Store.State.LocalBytes));
         Assert.Equal(20, outcomes.Count(static outcome => outcome == WriteOutcome.Created));
         Assert.Equal(20, (await Store.ScanLocalOnlyAsync(null, null, int.MaxValue)).Keys.Count);
     }

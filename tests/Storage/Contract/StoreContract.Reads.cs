@@ -246,7 +246,7 @@ public abstract partial class StoreContract
         Assert.Null(await Store.ReadLocalOnlyAsync("c"));
         Assert.Equal(["a", "b"], (await Store.ScanLocalOnlyAsync(null, null, int.MaxValue)).Keys);
         Assert.Equal("a", await KeysAsync(All));
-        Assert.Equal((1L, 2L), (Store.State.Entries, Store.State.LocalEntries));
+        Assert.Equal((1L, 2L), (Store.State.Entries, Store.State.LocalOnlyEntries));
     }
 
     [Fact]

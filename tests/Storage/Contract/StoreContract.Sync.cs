@@ -22,7 +22,7 @@ public abstract partial class StoreContract
         Assert.Equal((LogPosition.Zero, LogPosition.Zero, Timeline), (state.Applied, state.Last, state.Timeline));
         Assert.Empty(state.Epochs.Starts);
         Assert.Null(state.Cursor);
-        Assert.Equal((1L, 1L), (state.Entries, state.LocalEntries));
+        Assert.Equal((1L, 1L), (state.Entries, state.LocalOnlyEntries));
         Assert.Equal("1", Text(await Store.ReadAsync("a")));
     }
 

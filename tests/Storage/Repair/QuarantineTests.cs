@@ -97,7 +97,10 @@ public sealed class QuarantineTests : IDisposable
 
         await using RocksStore empty = _folder.Open();
         Assert.Equal(600, Quarantined.CopyLocalEntries(empty));
-        Assert.Equal((600L, 100), (empty.State.LocalEntries, (await empty.ReadLocalOnlyAsync("599"))!.Value!.Length));
+        Assert.Equal(
+            (600L, 100),
+            (empty.State.LocalOnlyEntries, (await empty.ReadLocalOnlyAsync("599"))!.Value!.Length)
+        );
         Assert.Equal(0, Quarantined.CopyLocalEntries(empty));
         Assert.Single(Quarantined.All);
     }

@@ -217,7 +217,7 @@ public sealed class RepairTests : IDisposable
         Assert.Equal(
             _before with
             {
-                LocalEntries = 0,
+                LocalOnlyEntries = 0,
                 LocalBytes = 0,
                 CompactedThrough = store.State.CompactedThrough,
             },

@@ -1,4 +1,5 @@
 using System.Collections.Frozen;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Health;

@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
@@ -141,7 +142,7 @@ internal sealed class StatusReporter(
             state.HighestEpoch,
             state.Last,
             state.Applied,
-            Keys: replicatedKeys + state.LocalEntries,
+            Keys: replicatedKeys + state.LocalOnlyEntries,
             HasReplicatedData: state.Applied.Sequence > 0,
             state.Candidate,
             roleManager.Role,

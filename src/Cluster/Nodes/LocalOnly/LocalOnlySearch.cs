@@ -1,6 +1,6 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;

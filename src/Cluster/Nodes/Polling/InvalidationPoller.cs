@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
@@ -123,7 +124,7 @@ internal sealed class InvalidationPoller(
             }
 
             bool isSecondary = roleManager.Role == NodeRole.Secondary;
-            bool hasLocalOnly = context.State.LocalEntries > 0;
+            bool hasLocalOnly = context.State.LocalOnlyEntries > 0;
             HasReportedLocalOnly &= hasLocalOnly;
             LocalCache.CacheState cacheState = roleManager.LocalCache.CurrentState;
             var request = new InvalidationRequest(

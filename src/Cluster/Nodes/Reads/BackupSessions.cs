@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;

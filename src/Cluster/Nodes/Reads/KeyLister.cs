@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;

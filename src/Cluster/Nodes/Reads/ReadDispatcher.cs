@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.LocalOnly;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Replication;
@@ -21,7 +22,7 @@ internal sealed class ReadDispatcher(
     NodeContext context,
     RoleManager roleManager,
     ActiveRequests requests,
-    LocalLookup localLookup,
+    OwnDataLookup ownDataLookup,
     InvalidationPoller poller,
     ReadPath readPath,
     SnapshotBatcher snapshots,
@@ -47,7 +48,7 @@ internal sealed class ReadDispatcher(
             return GetStrongAsync(key, options, cancellationToken);
         }
 
-        ValueTask<LookupResult> lookup = localLookup.FindAsync(key);
+        ValueTask<LookupResult> lookup = ownDataLookup.FindAsync(key);
         if (!lookup.IsCompletedSuccessfully)
         {
             return new ValueTask<ReadResult>(AwaitLookupAsync(lookup, key, options, cancellationToken));
@@ -105,7 +106,7 @@ internal sealed class ReadDispatcher(
     /// <inheritdoc cref="Node.FindManyLocallyAsync"/>
     public async ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(keys, maxBytes);
+        IReadOnlyList<LookupResult> found = await ownDataLookup.FindManyAsync(keys, maxBytes);
         var hits = new ReadResult?[keys.Count];
         for (int i = 0; i < found.Count; i++)
         {
@@ -118,14 +119,14 @@ internal sealed class ReadDispatcher(
     /// <summary>Reads a key that this node holds, replicated or local-only. Fetches nothing from other nodes.</summary>
     public async Task<ReadResult> GetLocalAsync(string key)
     {
-        LookupResult found = await localLookup.FindAsync(key);
+        LookupResult found = await ownDataLookup.FindAsync(key);
 
         // This node may hold an entry that is too old, or may not know whether the entry has expired. A poll of the
         // primary can resolve both.
         bool needsConfirmation = ToHit(found, WithoutAbsences) is null && HoldsPossiblyLiveEntry(found);
         if (needsConfirmation && await context.InvokeAsync(poller.RefreshAsync))
         {
-            found = await localLookup.FindAsync(key);
+            found = await ownDataLookup.FindAsync(key);
         }
 
         if (ToHit(found, WithoutAbsences) is { } hit)
@@ -161,7 +162,7 @@ internal sealed class ReadDispatcher(
         ReadResult[] results;
         try
         {
-            IReadOnlyList<LookupResult> lookups = await localLookup.FindManyAsync(
+            IReadOnlyList<LookupResult> lookups = await ownDataLookup.FindManyAsync(
                 query.Keys,
                 query.EntryBytesFor(maxValueBytes)
             );

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Health;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Nodes.WhoHas;

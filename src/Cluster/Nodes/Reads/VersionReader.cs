@@ -1,5 +1,5 @@
 using Diststore.Cluster.Caching;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Health;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Cluster.Replication;

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Polling;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Protocol;

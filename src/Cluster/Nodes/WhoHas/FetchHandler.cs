@@ -7,7 +7,7 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Cluster.Nodes.WhoHas;
 
 /// <summary>Handles fetch requests of other nodes and of this one. Node scheduler only.</summary>
-internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLookup)
+internal sealed class FetchHandler(RoleManager roleManager, OwnDataLookup ownDataLookup)
 {
     /// <summary>
     /// Returns one element for each request: its reply, or <see langword="null"/> if the earlier replies already fill
@@ -21,7 +21,7 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
         }
 
         string[] keys = [.. requests.Select(static request => request.Key)];
-        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(
+        IReadOnlyList<LookupResult> found = await ownDataLookup.FindManyAsync(
             keys,
             BatchLimits.MaxResponseBytes,
             isForPeer: true

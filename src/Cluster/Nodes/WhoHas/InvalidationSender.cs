@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;

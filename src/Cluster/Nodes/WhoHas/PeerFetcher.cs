@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;

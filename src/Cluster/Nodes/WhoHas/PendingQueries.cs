@@ -1,4 +1,4 @@
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 
 namespace Diststore.Cluster.Nodes.WhoHas;
 

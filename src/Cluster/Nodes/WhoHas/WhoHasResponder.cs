@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Cluster.Replication;
 
@@ -7,7 +8,7 @@ namespace Diststore.Cluster.Nodes.WhoHas;
 internal sealed class WhoHasResponder(
     DatagramChannel channel,
     RoleManager roleManager,
-    LocalLookup localLookup,
+    OwnDataLookup ownDataLookup,
     NodeContext context
 )
 {
@@ -28,7 +29,7 @@ internal sealed class WhoHasResponder(
         }
 
         // If this node has no entry for the key, the age is null, and the comparison is false.
-        TimeSpan? age = await localLookup.FindAgeAsync(query.Key!);
+        TimeSpan? age = await ownDataLookup.FindAgeAsync(query.Key!);
         if (age <= context.Settings.MaxStaleness)
         {
             channel.SendResponse(sender, query.RequestId, DatagramType.Have);
@@ -42,7 +43,7 @@ internal sealed class WhoHasResponder(
     // A node without local-only entries stays silent, because LocalOnlySearch does not wait for it.
     private async ValueTask RespondForLocalOnlyAsync(string sender, Datagram query)
     {
-        if (context.State.LocalEntries > 0)
+        if (context.State.LocalOnlyEntries > 0)
         {
             bool hasKey = await context.Store.ReadLocalOnlyAsync(query.Key!) is not null;
             channel.SendResponse(sender, query.RequestId, hasKey ? DatagramType.HaveLocal : DatagramType.LacksLocalKey);

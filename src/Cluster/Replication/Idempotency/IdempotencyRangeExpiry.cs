@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Entries;

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.ChangeFeed;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Core.Model.Views;

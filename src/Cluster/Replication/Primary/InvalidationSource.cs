@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Core.Model;
@@ -32,7 +33,7 @@ internal sealed class InvalidationSource(
     /// <summary>Returns the nodes that may hold local-only entries.</summary>
     public string[] GetLocalOnlyHolders()
     {
-        OnReport(context.Name, hasLocalOnly: context.State.LocalEntries > 0);
+        OnReport(context.Name, hasLocalOnly: context.State.LocalOnlyEntries > 0);
         return [.. context.Transport.Members.Where(node => !_withoutLocalOnly.Contains(node))];
     }
 

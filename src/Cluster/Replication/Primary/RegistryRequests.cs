@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;

@@ -21,7 +21,7 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="Cursor">The progress of an unfinished full sync: the key after which it continues.</param>
 /// <param name="Candidate">The learner that this primary asked the registry to add to the in-sync set.</param>
 /// <param name="Entries">The number of applied entries, without tombstones and system keys.</param>
-/// <param name="LocalEntries">The number of local-only entries.</param>
+/// <param name="LocalOnlyEntries">The number of local-only entries.</param>
 /// <param name="LiveBytes">
 /// The size of these entries and of the pages of collections, in bytes: their keys in UTF-8, and their values.
 /// </param>
@@ -58,7 +58,7 @@ public sealed record StoreState(
     SyncCursor? Cursor,
     MasterId? Candidate,
     long Entries,
-    long LocalEntries,
+    long LocalOnlyEntries,
     long LiveBytes,
     long LocalBytes,
     LogPosition? SyncedThrough = null,
@@ -89,7 +89,7 @@ public sealed record StoreState(
             Cursor: null,
             Candidate: null,
             Entries: 0,
-            LocalEntries: 0,
+            LocalOnlyEntries: 0,
             LiveBytes: 0,
             LocalBytes: 0
         );
@@ -151,7 +151,7 @@ public sealed record StoreState(
         int added = bytes is null ? 0 : 1;
         int removed = oldBytes is null ? 0 : 1;
         long growth = (bytes ?? 0) - (oldBytes ?? 0);
-        return this with { LocalEntries = LocalEntries + added - removed, LocalBytes = LocalBytes + growth };
+        return this with { LocalOnlyEntries = LocalOnlyEntries + added - removed, LocalBytes = LocalBytes + growth };
     }
 
     /// <summary>
@@ -596,7 +596,7 @@ public sealed record StoreState(
             IsFullySynced = isComplete,
             Cursor = null,
             SyncedThrough = null,
-            LocalEntries = 0,
+            LocalOnlyEntries = 0,
             LocalBytes = 0,
             Digest = built.Digest,
         };
@@ -622,7 +622,12 @@ public sealed record StoreState(
         bool hasReplicatedData = Last != LogPosition.Zero || Entries != 0;
         if (!hasReplicatedData)
         {
-            return Empty with { LocalEntries = LocalEntries, LocalBytes = LocalBytes, ClusterIdentity = cluster };
+            return Empty with
+            {
+                LocalOnlyEntries = LocalOnlyEntries,
+                LocalBytes = LocalBytes,
+                ClusterIdentity = cluster,
+            };
         }
 
         return this with

@@ -4,7 +4,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
-using Diststore.Core.Model.Writes;
 using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests.Cluster.Caching;

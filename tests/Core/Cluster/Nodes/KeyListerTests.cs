@@ -46,7 +46,7 @@ public sealed class KeyListerTests : IAsyncLifetime
 
         foreach (string key in local)
         {
-            await _node.LocalEntries.PutLocalAsync(null, key, [1], null);
+            await _node.NamedNodeEntries.PutLocalAsync(null, key, [1], null);
         }
 
         (List<string> listed, int pages) = await ListAsync();
@@ -149,7 +149,7 @@ public sealed class KeyListerTests : IAsyncLifetime
         string? after = null;
         do
         {
-            Reply<KeysResult> reply = await _node.LocalEntries.GetKeysAsync(OneNode.Name, after);
+            Reply<KeysResult> reply = await _node.NamedNodeEntries.GetKeysAsync(OneNode.Name, after);
             Assert.Equal((null, OneNode.Name), (reply.Refusal, reply.Node));
             KeysResult page = reply.Value!;
             Assert.InRange(page.Keys.Sum(static key => key.Length), 0, KeyLister.MaxPageBytes);

@@ -1,5 +1,5 @@
 using System.Text;
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Idempotency;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Cluster.Replication.Primary.Writes;

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Cluster.Replication.ChangeFeed;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;

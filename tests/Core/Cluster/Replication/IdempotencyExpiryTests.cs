@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -163,7 +163,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
             ["k", "n"],
             (await _node.ListAsync(new ListQuery("", null, 10))).Value!.Keys.Select(static key => key.Key)
         );
-        Assert.Equal(["k", "n"], (await _node.LocalEntries.GetKeysAsync(null, null)).Value!.Keys);
+        Assert.Equal(["k", "n"], (await _node.NamedNodeEntries.GetKeysAsync(null, null)).Value!.Keys);
         Assert.Equal(2, (await _node.ListAsync(new ListQuery("", null, 10, Fields: ListFields.Count))).Value!.Count);
         Assert.Equal(2, (await _node.Calls.Peer.PingAsync(write: false)).Keys);
 

@@ -1,5 +1,5 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
-using Diststore.Cluster.Replication;
 using Diststore.Cluster.Replication.Primary.Reads;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Entries;

@@ -1,4 +1,4 @@
-using Diststore.Cluster.Replication;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Writes;

@@ -1,4 +1,3 @@
-using Diststore.RedisApi.Cluster;
 using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

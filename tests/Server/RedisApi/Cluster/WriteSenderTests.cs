@@ -3,7 +3,6 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
-using Diststore.RedisApi.Cluster;
 using Diststore.Server.Calls;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Replica;
 using Diststore.Cluster.Replication.Primary.Writes;
 using Diststore.Core.Model.Commands;
@@ -6,7 +7,6 @@ using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary.Evaluation;
 

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication.Primary.Cleanup;
 using Diststore.Cluster.Replication.Primary.Evaluation;
 using Diststore.Core.Model;

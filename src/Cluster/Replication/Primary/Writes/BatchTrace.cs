@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Diststore.Cluster.Context;
 using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Cluster.Replication.Primary.Writes;

@@ -1,3 +1,5 @@
+using Diststore.Cluster.Context;
+
 namespace Diststore.Cluster.Replication.Primary.Writes;
 
 /// <summary>

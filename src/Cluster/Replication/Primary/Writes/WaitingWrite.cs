@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Health;

@@ -1,7 +1,7 @@
 using System.Text;
 using CsCheck;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Nodes.WhoHas;
-using Diststore.Cluster.Replication;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;

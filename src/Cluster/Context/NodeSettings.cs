@@ -5,7 +5,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
 
 /// <summary>
 /// The settings of a node. Sizes are in bytes. The cluster-wide ones count only for a node without a

@@ -1,6 +1,6 @@
 using Diststore.Core.Model.Protocol;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
 
 /// <summary>The additional time that this node's store gets to write a large batch. Node scheduler only.</summary>
 internal sealed class LargeBatchGracePeriod(NodeSettings settings, TimeProvider time)

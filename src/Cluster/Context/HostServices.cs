@@ -2,7 +2,7 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Configuration;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
 
 /// <summary>The optional services that a node gets from its host.</summary>
 public sealed record HostServices

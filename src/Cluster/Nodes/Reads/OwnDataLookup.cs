@@ -1,4 +1,5 @@
 using Diststore.Cluster.Caching;
+using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
@@ -7,7 +8,7 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Cluster.Nodes.Reads;
 
 /// <summary>Finds replicated keys in this node's local cache or store. Thread-safe; takes no lock.</summary>
-internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, LocalCache cache)
+internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager, LocalCache cache)
 {
     // Limits the search for one key in the pending batches. If they have more entries, the primary answers instead.
     private const int MaxPendingEntries = 1024;

@@ -1,7 +1,12 @@
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Views;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
+
+/// <summary>The node that passes all calls of this node on to the primary.</summary>
+/// <param name="Name">The name of the relay.</param>
+/// <param name="Primary">The name of the primary.</param>
+internal sealed record Relay(string Name, string Primary);
 
 /// <summary>
 /// Holds the relay for this node's calls to the primary, and cancels the calls that can no longer expect a reply.
@@ -41,7 +46,7 @@ internal sealed class PrimaryCalls(NodeContext context)
     }
 
     /// <summary>
-    /// Cancels, after a short delay, the calls to the primary that are under way now. <see cref="RelaySelector"/> calls
+    /// Cancels, after a short delay, the calls to the primary that are under way now. <c>RelaySelector</c> calls
     /// this method when it has selected a relay, because earlier calls still use the cut link.
     /// </summary>
     public void EndEarlierCallsTo(string primary)

@@ -4,7 +4,7 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Core.Model;
 
 /// <summary>The entries that one node holds. A node name of <see langword="null"/> means the called node.</summary>
-public interface ILocalEntries
+public interface INamedNodeEntries
 {
     /// <summary>Reads a key from what the node holds: as a master, in its cache, or local-only.</summary>
     ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default);

@@ -4,7 +4,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
 
 /// <summary>Log messages of a node. Event ids 1 to 99; an id never changes its meaning.</summary>
 internal static partial class NodeLog

@@ -8,7 +8,7 @@ using Diststore.Core.Model.Views;
 using Diststore.Core.Storage;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
 
 /// <summary>Services that all parts of one node share.</summary>
 [SuppressMessage(

@@ -3,7 +3,7 @@ using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 
-namespace Diststore.Cluster.Replication;
+namespace Diststore.Cluster.Context;
 
 /// <summary>
 /// The node's counters. Each measurement is tagged with the node's name, because several nodes may run in one process.
