@@ -51,7 +51,7 @@ internal sealed partial class ClusterConnection(
         }
     }
 
-    [LoggerMessage(2010, LogLevel.Information, "Connecting to the cluster. Requests get 503 until then.")]
+    [LoggerMessage(2010, LogLevel.Information, "Connecting to the cluster. Requests wait meanwhile.")]
     private partial void LogConnecting();
 
     [LoggerMessage(2014, LogLevel.Error, "The gateway stops because of an internal error: {Trace}")]

@@ -23,6 +23,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 
 namespace Diststore.HttpApi;
 
@@ -62,9 +63,14 @@ public static class DiststoreHttp
     {
         services.AddSingleton(options);
         services.AddOptions<KestrelServerOptions>().Configure<ServerOptions>(SetLimits);
+
+        // In an orderly stop, running requests finish for as long as the host waits for them.
         services.AddSingleton(static provider => new ClusterCalls(
             provider.GetRequiredService<IDiststore>(),
-            provider.GetRequiredService<ServerOptions>().WaitTimes,
+            provider.GetRequiredService<ServerOptions>().WaitTimes with
+            {
+                MaxStopTime = provider.GetRequiredService<IOptions<HostOptions>>().Value.ShutdownTimeout,
+            },
             provider.GetRequiredService<TimeProvider>(),
             provider.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
         ));

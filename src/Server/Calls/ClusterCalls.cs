@@ -48,8 +48,11 @@ public class ClusterCalls
     /// <summary>Cancelled when the process begins to close its connections.</summary>
     public CancellationToken Stopping { get; }
 
-    /// <summary>True from <see cref="WaitTimes.Drain"/> after <see cref="Stopping"/> on. All waits then end.</summary>
-    public bool HasStopped => _stoppingSince is { } since && Time.GetElapsedTime(since.Value) >= WaitTimes.Drain;
+    /// <summary>True once the process has been stopping for <see cref="WaitTimes.MaxStopTime"/>. All waits end.</summary>
+    public bool HasStopped => StoppingTime >= Times.MaxStopTime;
+
+    /// <summary>The time since <see cref="Stopping"/> was cancelled, or zero.</summary>
+    internal TimeSpan StoppingTime => _stoppingSince is { } since ? Time.GetElapsedTime(since.Value) : TimeSpan.Zero;
 
     /// <summary>
     /// The monitor of the reads. Writes have their own, because a primary may refuse writes and still serve reads.

@@ -24,7 +24,10 @@ public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>
     /// <summary>The reason why a probe was refused; null if there is no outage, or no answer yet.</summary>
     public string? Reason => _outage is null ? null : _reason;
 
-    /// <summary>True if no primary has answered for the failover timeout. Requests then fail at once.</summary>
+    /// <summary>
+    /// True if no primary has answered for the failover timeout, or none answers after <see cref="WaitTimes.Drain"/> of
+    /// a stop. Requests then fail at once.
+    /// </summary>
     public bool HasTimedOut
     {
         get
@@ -32,7 +35,9 @@ public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>
             TimeSpan timeout = cluster.Times.FailoverTimeout;
             return _outage is { } outage
                 && (
-                    cluster.Time.GetElapsedTime(outage.Since) >= timeout || cluster.Store.TimeWithoutPrimary >= timeout
+                    cluster.Time.GetElapsedTime(outage.Since) >= timeout
+                    || cluster.Store.TimeWithoutPrimary >= timeout
+                    || cluster.StoppingTime >= WaitTimes.Drain
                 );
         }
     }

@@ -43,7 +43,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
     {
         // Any other outcome would tell the client that nothing was done.
         outcome = deleted > 0 ? WriteOutcome.Unknown : outcome;
-        string detail = $"{reason}; {deleted} keys were deleted before; try again";
+        string? detail = deleted > 0 ? $"{reason}; {deleted} keys were deleted before; try again" : reason;
         return new(new WriteResult(outcome, Version: default, Node: "", detail), deleted, HasMore: true);
     }
 
@@ -78,7 +78,9 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
                 one.Results?.Count(static key => key.Outcome == WriteOutcome.Deleted) ?? 0
             );
             WriteResult[] failures = Array.FindAll(results, static one => !one.IsAcknowledged);
-            if (failures.Length > 0)
+            bool isBusy =
+                failures.Length > 0 && Array.TrueForAll(failures, static one => one.Outcome == WriteOutcome.Busy);
+            if (failures.Length > 0 && !(isBusy && deleted > 0))
             {
                 WriteResult worst = failures.MaxBy(static one => one.Outcome == WriteOutcome.Unknown);
                 return Failed(worst.Outcome, worst.Detail, deleted);
@@ -92,10 +94,14 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
             }
 
             bool isTimeUp = deleted > 0 && cluster.Time.GetElapsedTime(began) >= MaxTime;
-            if (after is null || deleted >= limit || isTimeUp || clientGone.IsCancellationRequested)
+            if (after is null || deleted >= limit || isBusy || isTimeUp || clientGone.IsCancellationRequested)
             {
                 LogPosition last = results.Select(static one => one.Version).Append(page.Value.Position).Max();
-                return new(new WriteResult(WriteOutcome.Done, last, page.Node), deleted, HasMore: after is not null);
+                return new(
+                    new WriteResult(WriteOutcome.Done, last, page.Node),
+                    deleted,
+                    HasMore: isBusy || after is not null
+                );
             }
         }
 

@@ -66,6 +66,9 @@ public sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTime
     /// <summary>The period of the checks whether a pop's reply has arrived, and of the requests with acks.</summary>
     public static readonly TimeSpan PopCheckPeriod = TimeSpan.FromMilliseconds(25);
 
+    /// <summary>The time for which requests may still wait after their process has begun to stop.</summary>
+    public TimeSpan MaxStopTime { get; init; } = Drain;
+
     /// <summary>The deadline of a pop whose ack is pending is postponed this often.</summary>
     public TimeSpan PopExtension => FailoverTimeout / 3;
 

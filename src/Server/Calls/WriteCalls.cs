@@ -71,19 +71,20 @@ public sealed class WriteCalls
     public async Task<FencedResult> SendOnceAsync(WriteRequest request, WaitingClients clients)
     {
         // The write of a client that has gone must not take effect late. But a large command is never cancelled.
-        // Otherwise a client whose timeout is shorter than the command could never complete it.
+        // Otherwise a client whose timeout is shorter than the command could never complete it. Nor is a group without
+        // a token, whose other clients could then never learn their outcomes.
         using var abandoned = new CancellationTokenSource();
         clients.OnAbandoned = abandoned.Cancel;
-        bool isLarge = request is CommandRequest { IsLarge: true };
+        bool mustEnd = request is CommandRequest { IsLarge: true } or TransactionGroup { IdempotencyToken: null };
         RequestWait wait = BeginWrite(clients);
-        WriteResult result = await AttemptAsync(request, wait, isLarge ? CancellationToken.None : abandoned.Token);
+        WriteResult result = await AttemptAsync(request, wait, mustEnd ? CancellationToken.None : abandoned.Token);
         if (result.Outcome != WriteOutcome.Unknown || request.IdempotencyToken is null)
         {
             return new FencedResult(result);
         }
 
         wait = BeginWrite(clients);
-        Task<WriteResult> fencing = FenceAsync(request.As(Attempt.Fence));
+        Task<WriteResult> fencing = FenceAsync(request.AsFence());
         result = await wait.ResultOfAsync(new(fencing), Unanswered);
         return result.Outcome switch
         {

@@ -28,7 +28,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     public async Task DisposeAsync()
     {
         await _stopping.CancelAsync();
-        _time.Advance(WaitTimes.Drain);
+        _time.Advance(_cluster.Times.MaxStopTime);
         await _server.DisposeAsync();
     }
 
@@ -231,6 +231,35 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    public async Task A_fence_needs_no_room_among_the_records_and_carries_no_value()
+    {
+        await StartAsync(static usual => usual with { ShortIdempotencyMaxBytes = 8000 });
+        WriteResult filling;
+        do
+        {
+            IdempotencyToken token = new WriteCalls(_cluster, Random.Shared).NewToken();
+            filling = await _sender.SendAsync(Transaction.Of(Put("key", "1"), token), "another client", default);
+        } while (filling.IsAcknowledged);
+        _ = LoseNextAnswer(hasRun: true);
+
+        WriteResult result = await SendAsync(new Write("large", new byte[1 << 20]));
+
+        Assert.Equal(WriteOutcome.Created, result.Outcome);
+        Assert.InRange(_requests.Single(static request => request.IsRepeat).SizeBytes, 1, 1000);
+    }
+
+    [Fact]
+    public async Task A_stop_does_not_fail_a_write_while_the_primary_answers()
+    {
+        await StartAsync();
+        await _stopping.CancelAsync();
+        _time.Advance(WaitTimes.Drain);
+        _ = LoseNextAnswer(hasRun: false);
+
+        Assert.Equal(1, (await SendAsync(Increment("n"))).Results![0].Number);
+    }
+
+    [Fact]
     public async Task Five_thousand_writes_wait_through_an_outage_without_being_sent_again_and_again()
     {
         const int Writes = 5000;
@@ -331,8 +360,13 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         Assert.Equal(["first", "p/0000"], await ListAsync());
     }
 
-    [Fact]
-    public async Task A_delete_by_prefix_that_fails_midway_does_not_say_that_nothing_was_done()
+    [Theory]
+    [InlineData(WriteOutcome.Busy, WriteOutcome.Done)]
+    [InlineData(WriteOutcome.OverQuota, WriteOutcome.Unknown)]
+    public async Task A_delete_by_prefix_that_fails_midway_does_not_say_that_nothing_was_done(
+        WriteOutcome failure,
+        WriteOutcome expected
+    )
     {
         await StartAsync();
         await Task.WhenAll(Enumerable.Range(0, 100).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
@@ -341,12 +375,15 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
                 ? await _server.Node.WriteAsync(new TransactionGroup(request.ListTransactions()[..1]))
                 : SlowStore.NoMaster with
                 {
-                    Outcome = WriteOutcome.Busy,
+                    Outcome = failure,
                 };
 
         PrefixDeleteResult result = await DeleteAsync("p/", limit: 100);
 
-        Assert.Equal((WriteOutcome.Unknown, Transaction.MaxOperations), (result.Result.Outcome, result.Deleted));
+        Assert.Equal(
+            (expected, Transaction.MaxOperations, true),
+            (result.Result.Outcome, result.Deleted, result.HasMore)
+        );
     }
 
     private static Write Put(string key, string value) => new(key, Encoding.ASCII.GetBytes(value));
@@ -365,7 +402,15 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
                 return Task.CompletedTask;
             },
         };
-        _cluster = new ClusterCalls(_store, RedisTestServer.Times, _time, _stopping.Token);
+        _cluster = new ClusterCalls(
+            _store,
+            RedisTestServer.Times with
+            {
+                MaxStopTime = 10 * WaitTimes.Drain,
+            },
+            _time,
+            _stopping.Token
+        );
         _sender = new TransactionSender(_cluster, Random.Shared);
         Assert.True((await SendAsync(Put("first", "1"))).IsAcknowledged);
         _requests.Clear();

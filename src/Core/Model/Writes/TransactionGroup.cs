@@ -33,6 +33,20 @@ public sealed record TransactionGroup(
 
     /// <inheritdoc/>
     public override Transaction[] ListTransactions() => Transactions;
+
+    /// <summary>Empties the values, which may be large. The keys stay, so that local caches drop their copies.</summary>
+    public override WriteRequest AsFence()
+    {
+        Transaction[] emptied = Array.ConvertAll(Transactions, static one =>
+            one with
+            {
+                Operations = Array.ConvertAll(one.Operations, WithEmptyValue),
+            }
+        );
+        return (this with { Transactions = emptied }).As(Attempt.Fence);
+    }
+
+    private static Write WithEmptyValue(Write write) => write.Value is null ? write : write with { Value = [] };
 }
 
 /// <summary>The outcome of one transaction of a group. <see cref="WriteResult"/> describes the members.</summary>

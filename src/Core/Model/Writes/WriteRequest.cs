@@ -63,6 +63,9 @@ public abstract record WriteRequest
         {
             IdempotencyToken = IdempotencyToken! with { Attempt = attempt },
         };
+
+    /// <summary>Returns the request that fences this one.</summary>
+    public virtual WriteRequest AsFence() => As(Attempt.Fence);
 }
 
 /// <summary>The kinds of attempts of a request with an idempotency token.</summary>

@@ -184,9 +184,11 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 
     private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request)
     {
-        if (usage.AreShortRecordsScarce && request is TransactionGroup { IdempotencyToken.Attempt: Attempt.First })
+        // The fence of a group may exceed the limit, because the next writes of its clients wait for it.
+        if (request is TransactionGroup)
         {
-            return new WriteEvaluation(WriteOutcome.RecordsScarce);
+            bool isRefused = usage.AreShortRecordsScarce && request.IdempotencyToken?.Attempt == Attempt.First;
+            return isRefused ? new WriteEvaluation(WriteOutcome.RecordsScarce) : null;
         }
 
         return request.IdempotencyToken is { } token && usage.Of(token).IsFull
