@@ -50,13 +50,14 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         using HttpResponseMessage missing = await http.GetAsync(new Uri("/v1/kv/missing", UriKind.Relative));
         Assert.False(missing.IsSuccessStatusCode);
 
+        const int Sequence = 2; // the key, and the idempotency record of its write
         string shown = "";
         await Eventually.TrueAsync("the other node has synced, and says so", async () =>
         {
             shown = await http.GetStringAsync(new Uri("/metrics", UriKind.Relative));
             return new[] { "node=\"node-1\"", "node=\"node-2\"" }.All(node =>
-                Value(shown, "diststore_sequence_followed", node) == 1
-                && Value(shown, "diststore_sequence_applied", node) == 1
+                Value(shown, "diststore_sequence_followed", node) == Sequence
+                && Value(shown, "diststore_sequence_applied", node) == Sequence
                 && Value(shown, "diststore_epoch", node) >= 2
                 && Value(shown, "diststore_replica_lag", "node=") == 0
             );
@@ -78,8 +79,8 @@ public sealed partial class MetricsTests(ITestOutputHelper output) : IDisposable
         Assert.Equal(0, Value(shown, "diststore_writes_total", $"node=\"{primary}\",outcome=\"unknown\""));
         foreach (string node in new[] { "node=\"node-1\"", "node=\"node-2\"" })
         {
-            Assert.Equal(1, Value(shown, "diststore_sequence_pending", node));
-            Assert.Equal(1, Value(shown, "diststore_sequence_applied", node));
+            Assert.Equal(Sequence, Value(shown, "diststore_sequence_pending", node));
+            Assert.Equal(Sequence, Value(shown, "diststore_sequence_applied", node));
             Assert.True(Value(shown, "diststore_epoch", node) >= 2, "the first view has one master, the next one both");
             Assert.Equal(1, Value(shown, "diststore_store_entries", node));
             Assert.Equal(0, Value(shown, "diststore_cache_entries", node));

@@ -99,7 +99,10 @@ internal sealed partial class SimCluster
 
         // Watch all keys, the expiring ones, and the others without their values.
         ChangeFilter[] filters = [default, SimClients.ExpiringKeys, SimClients.LastingKeys with { OmitsValues = true }];
-        _watchers = [.. filters.Select((filter, i) => new SimWatcher(_pump, _viewLog, i, filter))];
+        _watchers =
+        [
+            .. filters.Select((filter, i) => new SimWatcher(_pump, _viewLog, i, filter, options.WatcherPause)),
+        ];
         foreach (SimNode node in Nodes)
         {
             node.Commands = Queries;
@@ -526,7 +529,7 @@ internal sealed partial class SimCluster
             SimWatcher watcher = _watchers[i];
             _pump.Require(
                 watcher.AgreesOn(key, stored, expires),
-                $"watcher {i} has {watcher.Find(key)}, the masters have {stored}; {context}"
+                $"watcher {i} at {watcher.Position} has {watcher.Find(key)}, the masters have {stored}; {context}"
             );
         }
     }

@@ -91,7 +91,11 @@ internal static class FailoverScenarios
     /// </summary>
     public static SimPrograms RunRandomFaults(int seed)
     {
-        SimCluster cluster = StartCluster(seed);
+        // The watchers must keep up with the writes of all programs.
+        SimCluster cluster = StartCluster(
+            seed,
+            new SimOptions { UsesVoters = seed % 2 == 1, WatcherPause = Second / 200 }
+        );
         Pump pump = cluster.Gateway.Pump;
         var programs = new SimPrograms(pump);
         HashSet<IDiststore> started = [];

@@ -18,18 +18,22 @@ internal sealed class SimWatcher
     private readonly Dictionary<string, (EntryHeader Header, Entry? Entry)> _state = new(StringComparer.Ordinal);
     private readonly SimScheduler _scheduler;
     private readonly SimClock _clock;
+    private readonly TimeSpan _pause;
     private ResumeToken _resumeToken;
     private bool _hasRelisted;
     private Era _passEra;
 
-    public SimWatcher(Pump pump, SimViewLog viewLog, int number, ChangeFilter filter)
+    public SimWatcher(Pump pump, SimViewLog viewLog, int number, ChangeFilter filter, TimeSpan pause)
     {
+        _pause = pause;
         (_pump, _viewLog, _passEra, _filter) = (pump, viewLog, viewLog.Current, filter);
         _scheduler = new SimScheduler(pump, $"watcher-{number}", 200 + number);
         _clock = new SimClock(pump, _scheduler, 1, TimeSpan.Zero);
     }
 
     public int Seen { get; private set; }
+
+    public LogPosition Position => _resumeToken.Position;
 
     /// <summary>Pages that advanced the watcher beyond their last entry.</summary>
     public int Skipped { get; private set; }
@@ -63,7 +67,7 @@ internal sealed class SimWatcher
         {
             while (true)
             {
-                await Task.Delay(TimeSpan.FromMilliseconds(20), _clock);
+                await Task.Delay(_pause, _clock);
                 if (runningNodes() is { Count: > 0 } nodes)
                 {
                     _passEra = _resumeToken.IsStart ? _viewLog.Current : _passEra;

@@ -170,7 +170,7 @@ public sealed class WaitingTests : IAsyncLifetime
         await Eventually.TrueAsync(() => _attempts > 2);
 
         _time.Advance(WaitTimes.DisconnectCheckDelay);
-        await Eventually.TrueAsync(() => Writes.Reason is not null);
+        await Eventually.TrueAsync(() => !Writes.Recovery.IsCompleted);
         _time.Advance(FailoverTimeout);
 
         Assert.Equal(
