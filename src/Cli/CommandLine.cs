@@ -34,8 +34,8 @@ internal static class CommandLine
         ("force-election", static shared => new ForceElectionCommand(shared)),
         ("backup", static shared => new BackupCommand(shared)),
         ("restore", static shared => new RestoreCommand(shared)),
-        ("forget", static shared => new ForgetCommand(shared)),
-        ("release-permit", static shared => new ReleasePermitCommand(shared)),
+        ("forget", NamedNodeCommand.Forget),
+        ("release-permit", NamedNodeCommand.ReleasePermit),
         ("voters", static shared => new VotersCommand(shared)),
         ("completion", static shared => new CompletionCommand(shared)),
     ];
