@@ -120,6 +120,9 @@ printf 'diststore (%s) stable; urgency=medium\n\n  * What is new is in CHANGELOG
 for name in diststored diststore-gateway; do
   filled "$name.service" "HARDENING=$(<"$here/hardening.conf")" | put "lib/systemd/system/$name.service"
 done
+filled diststore-backup.service "HARDENING=$(grep -vE '^(User|Group)=' "$here/hardening.conf")" |
+  put lib/systemd/system/diststore-backup.service
+put lib/systemd/system/diststore-backup.timer <"$here/diststore-backup.timer"
 filled init NAME=diststored CONFIG=diststore.json "DESCRIPTION=Diststore node" | put etc/init.d/diststored 755
 filled init NAME=diststore-gateway CONFIG=gateway.json "DESCRIPTION=Diststore gateway" | put etc/init.d/diststore-gateway 755
 put etc/logrotate.d/diststore <"$here/logrotate"

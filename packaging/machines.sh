@@ -5,11 +5,13 @@
 
 id=dp$$
 machines=()
+declare -A container_of=() leader_of=() # the processes of the machines that boot systemd
 
 # The hub connects the machines with a bridge.
 declare -A address=([hub]=192.0.2.1 [a]=192.0.2.11 [b]=192.0.2.12 [c]=192.0.2.13)
 address+=([lone]=192.0.2.14 [booted]=192.0.2.15 [gateway]=192.0.2.16 [ten]=192.0.2.17 [unpacked]=192.0.2.18)
 address+=([web]=192.0.2.19 [first]=192.0.2.21 [second]=192.0.2.22 [last]=192.0.2.23)
+address+=([x]=192.0.2.31 [y]=192.0.2.32 [z]=192.0.2.33)
 
 # running_in NAME: prints the ids of all processes of a machine.
 running_in() {
@@ -40,8 +42,8 @@ clean_up() {
     umount "$work/$name/proc" 2>/dev/null || true
     umount "$work/$name" 2>/dev/null || umount --lazy "$work/$name" 2>/dev/null || true
   done
-  if [[ " ${machines[*]} " == *" booted "* ]]; then (in_groups '[[ ! -d $id ]] || find "$id" -depth -type d -exec rmdir {} +') || true; fi
-  rm -rf --one-file-system "$work" "/run/systemd/nspawn/propagate/$id"
+  if ((${#container_of[@]})); then (in_groups '[[ ! -d $id ]] || find "$id" -depth -type d -exec rmdir {} +') || true; fi
+  rm -rf --one-file-system "$work" "/run/systemd/nspawn/propagate/$id"-*
   exit "$status"
 }
 trap clean_up EXIT
@@ -114,6 +116,30 @@ make_hub() {
 # each command, and start-stop-daemon would not recognize its processes.
 clean=(/usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive)
 on() { nsenter --net="/run/netns/$id-$1" chroot "$work/$1" "${clean[@]}" "${@:2}"; }
+# boot_systemd NAME: boots a machine. It fails if the kernel, or a container around this test, does not allow that.
+boot_systemd() {
+  local deadline=$((SECONDS + 60))
+  ! mountpoint -q "$work/$1/proc" || umount "$work/$1/proc" # the container mounts its own
+  in_groups 'mkdir -p "$id/$1"; echo $$ >"$id/$1/cgroup.procs"; shift; exec "$@"' "$1-$SECONDS" systemd-nspawn --quiet --register=no --keep-unit \
+    --network-namespace-path="/run/netns/$id-$1" --machine="$id-$1" -D "$work/$1" /lib/systemd/systemd </dev/null >"$work/systemd.log" 2>&1 &
+  container_of[$1]=$!
+  until leader_of[$1]=$(pgrep -P "${container_of[$1]}") && inside "$1" systemctl is-active --quiet basic.target 2>/dev/null; do
+    if ((SECONDS >= deadline)) || ! kill -0 "${container_of[$1]}" 2>/dev/null; then
+      kill -KILL "${container_of[$1]}" 2>/dev/null || true
+      return 1
+    fi
+    sleep 0.3
+  done
+}
+
+# inside NAME COMMAND...: like `on`, for a machine that has booted systemd.
+inside() { nsenter -t "${leader_of[$1]}" -a "${clean[@]}" "${@:2}"; }
+
+shut_down() {
+  inside "$1" systemctl poweroff 2>/dev/null # it says that there is no bus
+  wait "${container_of[$1]}" || true
+}
+
 install_on() {
   cp "$2" "$work/$1/tmp/package.deb"
   on "$1" dpkg -i /tmp/package.deb >>"$work/$1.log" 2>&1 || fail "dpkg -i on $1"

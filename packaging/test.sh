@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs the archive and installs the package in clean Debian roots. Tests a single node, its upgrade and its removal. Then
-# it tests a machine that boots systemd, the clusters of test-clusters.sh, the rolling upgrade of test-upgrade.sh, and
-# settings that are written by hand. At the exit it removes everything that it created.
+# it tests a machine that boots systemd, the backups of test-backups.sh, the clusters of test-clusters.sh, the rolling
+# upgrade of test-upgrade.sh, and settings that are written by hand. At the exit it removes everything that it created.
 #
 #   packaging/test.sh [--small] [PACKAGE]      builds the package unless one is named; --small tests the single node only
 #
-# The archive and the bill of materials must be beside the package. Needs root, a Debian with a package mirror, and the
-# .NET SDK. PACKAGE_ROOT=FOLDER keeps the clean Debian for the next run. The rolling upgrade begins with the commit that
+# The archive and the bill of materials must be beside the package. Needs root, a Debian with a package mirror,
+# micromamba and the .NET SDK.
+# PACKAGE_ROOT=FOLDER keeps the clean Debian for the next run. The rolling upgrade begins with the commit that
 # froze the formats, and builds it from the history. OLD_PACKAGE=FILE names a package to begin with instead.
 # shellcheck disable=SC2016 # dpkg-query and the inner shells expand their own variables
 set -euo pipefail
@@ -24,6 +25,8 @@ left_out=
 . "$folder/test-setup.sh"
 # shellcheck source=packaging/test-clusters.sh
 . "$folder/test-clusters.sh"
+# shellcheck source=packaging/test-backups.sh
+. "$folder/test-backups.sh"
 # shellcheck source=packaging/test-upgrade.sh
 . "$folder/test-upgrade.sh"
 
@@ -131,7 +134,7 @@ until_ok 10 "Redis" "${beside[@]}" redis-cli PING
 exits 2 lone init
 said lone "port 6379"
 said lone "--redis-port"
-[[ -z $(on lone find /etc/diststore /var/lib/diststore -type f ! -name lock) ]] || fail "a refused init has written a file"
+[[ -z $(on lone find /etc/diststore /var/lib/diststore -type f) ]] || fail "a refused init has written a file"
 exits 0 lone init --redis-port 6390
 said lone "diststored is ready"
 kill "$other"
@@ -160,8 +163,8 @@ for program in diststore diststored diststore-gateway; do has "$(on lone $progra
 hides_secrets lone
 
 step "systemd verifies the units"
-units=(/lib/systemd/system/diststored.service /lib/systemd/system/diststore-gateway.service)
-on lone systemd-analyze verify --man=no "${units[@]}"
+units=(/lib/systemd/system/{diststored,diststore-gateway,diststore-backup}.service)
+on lone systemd-analyze verify --man=no "${units[@]}" /lib/systemd/system/diststore-backup.timer
 for unit in "${units[@]}"; do
   on lone systemd-analyze security --offline=true --threshold=20 --no-pager "$unit" >"$work/security.log" || fail "$unit is exposed"
   tail -n 1 "$work/security.log"
@@ -255,22 +258,9 @@ if [[ $small ]]; then echo "package: passed after $SECONDS s"; exit 0; fi
 step "a machine that boots systemd, with the unit's restrictions, and its upgrade"
 machine booted
 install_on booted "$package"
-umount "$work/booted/proc" # the container mounts its own
-in_groups 'mkdir "$id"; echo $$ >"$id/cgroup.procs"; exec "$@"' systemd-nspawn --quiet --register=no --keep-unit \
-  --network-namespace-path="/run/netns/$id-booted" --machine="$id" -D "$work/booted" /lib/systemd/systemd </dev/null >"$work/systemd.log" 2>&1 &
-container=$!
-within() { nsenter -t "$leader" -a "${clean[@]}" "$@"; }
-# A failed boot is no failure of the test: the kernel, or a container around this test, may not allow it.
-deadline=$((SECONDS + 60))
-until leader=$(pgrep -P "$container") && within systemctl is-active --quiet basic.target 2>/dev/null; do
-  if ((SECONDS >= deadline)) || ! kill -0 "$container" 2>/dev/null; then
-    left_out="a machine that boots systemd, which is impossible here: $(tail -n 1 "$work/systemd.log")"
-    kill -KILL "$container" 2>/dev/null || true
-    break
-  fi
-  sleep 0.3
-done
-if [[ $left_out ]]; then
+within() { inside booted "$@"; }
+if ! boot_systemd booted; then
+  left_out="the machines that boot systemd, which is impossible here: $(tail -n 1 "$work/systemd.log")"
   echo "left out: $left_out"
 else
   for name in diststored diststore-gateway; do
@@ -296,9 +286,9 @@ else
   if within systemctl is-active --quiet diststore-gateway; then fail "the gateway runs without being enabled"; fi
   within journalctl -u diststored -o cat --no-pager >"$work/journal.log"
   if grep -iE 'watchdog|core-dump|status=' "$work/journal.log"; then fail "the journal shows an unexpected end of the unit"; fi
-  within systemctl poweroff 2>/dev/null # it says that there is no bus
-  wait "$container" || true
+  shut_down booted
   hides_secrets booted
+  test_backups
 fi
 
 test_growth

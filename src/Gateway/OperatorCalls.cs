@@ -140,20 +140,22 @@ internal sealed partial class OperatorCalls(
         CancellationToken cancellationToken = default
     ) => ChangeRoleAsync(node: null, grains => grains.Admin.MaintainAsync(node, time));
 
-    public async ValueTask ReportAsync(OperatorRequest request)
+    public async ValueTask<bool> ReportAsync(OperatorRequest request)
     {
         try
         {
-            await router.SendOnceAsync(Destination.AnyNode, async grains =>
+            var call = await router.SendOnceAsync(Destination.AnyNode, async grains =>
             {
                 await grains.Admin.ReportAsync(request);
                 return true;
             });
+            return call.HasReply;
         }
         catch (OperatorRefusedException exception)
         {
             // The operator's request has already been carried out, so only its event is lost.
             LogNotRecorded(exception.Message);
+            return false;
         }
     }
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
+using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Cluster;
@@ -25,6 +26,11 @@ using Meter versionMeter = ProductVersion.CreateMeter();
 try
 {
     StartupOptions options = command.Read(arguments);
+    if (arguments.GetValue(command.ExitWithInputOption))
+    {
+        new Thread(KillAtEndOfInput) { IsBackground = true }.Start();
+    }
+
     if (arguments.GetValue(command.WhereOption))
     {
         // --where only prints the node's name and URL, for scripts.
@@ -54,6 +60,12 @@ catch (Exception exception) when (exception is ConfigurationException or JoinRef
 catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
 {
     return 0;
+}
+
+static void KillAtEndOfInput()
+{
+    Console.OpenStandardInput().CopyTo(Stream.Null);
+    Process.GetCurrentProcess().Kill();
 }
 
 static async Task RunOfflineAsync(OfflineRequest request, SiloSettings settings, StopSignals signals)

@@ -248,15 +248,16 @@ public sealed partial class RocksStore : IStore
     /// view. The new store's highest epoch is far above the backup's, so that no version is used twice. The old store
     /// stays in place until the new store is complete. The next start copies the old store's local-only entries into
     /// the new store. Root works with the permissions of the folder's owner, who also owns the new files.
-    /// <paramref name="file"/> is read twice, so it must be seekable.
+    /// <paramref name="file"/> is read twice, so it must be seekable. It must be a backup of the store's cluster, or
+    /// else of <paramref name="fromCluster"/>.
     /// </summary>
     /// <exception cref="StoreOpenException">The backup or the folder cannot be used. The old store stays.</exception>
-    public static BackupInfo Restore(Stream file, RocksStoreOptions options)
+    public static BackupInfo Restore(Stream file, RocksStoreOptions options, string? fromCluster = null)
     {
         options.Check();
         return OwnerImpersonation.Run(options.Path, () =>
         {
-            BackupInfo restored = StoreBackup.RestoreAsOwner(file, options);
+            BackupInfo restored = StoreBackup.RestoreAsOwner(file, options, fromCluster ?? options.ClusterId);
             DataDirectory.Acquire(options.Path).Dispose(); // acquiring moves the new store into the data directory
             return restored;
         });

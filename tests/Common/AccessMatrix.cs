@@ -117,6 +117,7 @@ internal static class AccessMatrix
             Json
         ),
         new("POST /v1/cluster/backup", "admin", "/v1/cluster/backup"),
+        new("POST /v1/cluster/backup/stored", "admin", "/v1/cluster/backup/stored"),
         new("POST /v1/cluster/step-down", "admin", "/v1/cluster/step-down?node=nobody"),
         new("POST /v1/cluster/maintenance", "admin", "/v1/cluster/maintenance?node=nobody&for=1"),
         new("POST /v1/cluster/force-election", "admin", "/v1/cluster/force-election?node=nobody"),

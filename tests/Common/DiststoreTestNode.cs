@@ -197,6 +197,6 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default) =>
             new(new EventList(name, []));
 
-        public ValueTask ReportAsync(OperatorRequest request) => default;
+        public ValueTask<bool> ReportAsync(OperatorRequest request) => new(true);
     }
 }

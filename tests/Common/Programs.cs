@@ -22,6 +22,9 @@ internal static class Programs
     /// <summary>The command that starts the command line, without its arguments.</summary>
     public static IReadOnlyList<string> Cli { get; } = ["dotnet", Built("src/Cli", "diststore")];
 
+    /// <summary>Returns the file that starts one of these programs without "dotnet" in front.</summary>
+    public static string Launcher(IReadOnlyList<string> command) => command[^1][..^".dll".Length];
+
     /// <summary>Returns the full path of an installed program, or <see langword="null"/>.</summary>
     public static string? Find(string program) =>
         (Environment.GetEnvironmentVariable("PATH") ?? "")

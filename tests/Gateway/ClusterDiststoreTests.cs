@@ -267,7 +267,7 @@ public sealed class ClusterDiststoreTests
         )
         {
             nodes["a"].Answer = (_, _) => Task.FromException(failure);
-            await nodes.Operators.ReportAsync(request);
+            Assert.False(await nodes.Operators.ReportAsync(request));
         }
 
         Assert.Equal(["a.ReportAsync", "a.ReportAsync"], nodes.Calls);

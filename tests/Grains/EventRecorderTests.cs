@@ -127,7 +127,7 @@ public sealed class EventRecorderTests
             TimeSpan.Zero
         );
         AssertRequest(
-            "b sent a backup",
+            "A backup was stored",
             "requested with the access token ann",
             OperatorAction.Backup,
             "ann",

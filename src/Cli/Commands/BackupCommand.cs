@@ -1,20 +1,23 @@
 using System.CommandLine;
+using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
+using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Commands;
 
 /// <summary>Writes a backup of a cluster to a file, or verifies a backup.</summary>
 internal sealed class BackupCommand : ClusterCommand
 {
-    private readonly Argument<string> _file = new("file")
+    private readonly Argument<string?> _file = new("file")
     {
         Description =
             "The file to write, or - for standard output. In a folder, the name of the file is the current time.",
         HelpName = "FILE",
+        Arity = ArgumentArity.ZeroOrOne,
     };
 
     private readonly Option<bool> _overwrite = new("--overwrite") { Description = "Replace an existing file." };
@@ -22,6 +25,16 @@ internal sealed class BackupCommand : ClusterCommand
     {
         Description = "Then delete the oldest backups in the folder, so that N remain.",
         HelpName = "N",
+    };
+
+    private readonly Option<bool> _auto = new("--auto")
+    {
+        Description = "With --keep: make one backup a day, and leave the node room to become a master.",
+    };
+
+    private readonly Option<bool> _stored = new("--stored")
+    {
+        Description = "Only tell the cluster that a backup from a pipe was stored.",
     };
 
     private readonly Option<bool> _verify = new("--verify")
@@ -39,7 +52,7 @@ internal sealed class BackupCommand : ClusterCommand
             "diststore backup --verify monday.backup"
         )
     {
-        AddParameters(_file, _overwrite, _keep, _verify);
+        AddParameters(_file, _overwrite, _keep, _auto, _stored, _verify);
     }
 
     /// <inheritdoc/>
@@ -49,8 +62,25 @@ internal sealed class BackupCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string path = parsed.GetRequiredValue(_file);
+        string? path = parsed.GetValue(_file);
         int? keep = parsed.GetValue(_keep);
+        if (parsed.GetValue(_stored) != (path is null))
+        {
+            throw new UsageException("give either FILE or --stored");
+        }
+
+        bool isFolder = Directory.Exists(path) || Path.EndsInDirectorySeparator(path ?? "");
+        if (keep is < 1 || (keep is not null && !isFolder) || (parsed.GetValue(_auto) && keep is null))
+        {
+            throw new UsageException("--keep needs a number from 1 on, and a folder; --auto needs --keep");
+        }
+
+        if (path is null)
+        {
+            await client.Cluster.ReportBackupStoredAsync(cancellationToken);
+            return ExitCode.Success;
+        }
+
         if (parsed.GetValue(_verify))
         {
             if (keep is not null || parsed.GetValue(_overwrite))
@@ -61,15 +91,13 @@ internal sealed class BackupCommand : ClusterCommand
             return await VerifyAsync(path, OutputOf(parsed), cancellationToken);
         }
 
-        bool isFolder = Directory.Exists(path) || Path.EndsInDirectorySeparator(path);
-        if (keep is < 1 || (keep is not null && !isFolder))
+        if (isFolder)
         {
-            throw new UsageException("--keep needs a number from 1 on, and a folder");
+            return await WriteToFolderAsync(client, path, parsed, cancellationToken);
         }
 
-        string file = isFolder ? BackupFolder.PathForTime(path, TimeProvider.System.GetUtcNow()) : path;
         long bytes;
-        Stream? stream = await FileNames.OpenOutputAsync(Terminal, file, cancellationToken);
+        Stream? stream = await FileNames.OpenOutputAsync(Terminal, path, cancellationToken);
         if (stream == Terminal.Output)
         {
             if (Terminal.IsOutputTerminal)
@@ -80,7 +108,7 @@ internal sealed class BackupCommand : ClusterCommand
             }
 
             // Prints no summary, because the summary would become a part of the backup.
-            await DownloadAsync(client, stream, reserve: null, cancellationToken);
+            await DownloadAsync(client, stream, requireRoom: null, cancellationToken);
             return ExitCode.Success;
         }
 
@@ -88,26 +116,50 @@ internal sealed class BackupCommand : ClusterCommand
         {
             await using (stream)
             {
-                bytes = await DownloadAsync(client, stream, reserve: null, cancellationToken);
+                bytes = await DownloadAsync(client, stream, requireRoom: null, cancellationToken);
             }
         }
         else
         {
-            // OpenOutputAsync returns null for a regular or new file. Such a file is replaced or created only when the
-            // backup is complete.
-            file = Path.GetFullPath(file);
-            bytes = await WriteFileAsync(client, file, parsed, cancellationToken);
+            // OpenOutputAsync returns null for a regular or new file.
+            path = Path.GetFullPath(path);
+            bytes = await WriteFileAsync(client, path, folder: null, parsed, cancellationToken);
+            await client.Cluster.ReportBackupStoredAsync(cancellationToken);
         }
 
-        IReadOnlyList<string> deleted = keep is { } count ? DeleteOldBackups(file, count) : [];
-        string deletedText = deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "";
-        string table = $"{file}: {Bytes.Text(bytes)}{deletedText}";
-        return await PrintAsync(parsed, new BackupOutput(file, bytes, deleted), file, table);
+        return await PrintAsync(parsed, new BackupOutput(path, bytes, Deleted: []));
+    }
+
+    private async Task<int> WriteToFolderAsync(
+        DiststoreClient client,
+        string path,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        var folder = new BackupFolder(path, TimeProvider.System.GetUtcNow());
+        using IDisposable locked = folder.Lock();
+        if (parsed.GetValue(_auto) && folder.HasBackupOfToday)
+        {
+            return ExitCode.Success;
+        }
+
+        long bytes = await WriteFileAsync(client, folder.NewFile, folder, parsed, cancellationToken);
+        ConfigurationResponse configuration = await client.Cluster.GetConfigurationAsync(cancellationToken);
+        DurableFiles.Write(BackupFolder.ConfigurationOf(folder.NewFile), Encoding.UTF8.GetBytes(configuration.File));
+        if (parsed.GetValue(_keep) is { } keep)
+        {
+            folder.Rotate(keep, Terminal);
+        }
+
+        await client.Cluster.ReportBackupStoredAsync(cancellationToken);
+        return await PrintAsync(parsed, new BackupOutput(folder.NewFile, bytes, folder.Deleted));
     }
 
     private async Task<long> WriteFileAsync(
         DiststoreClient client,
         string file,
+        BackupFolder? folder,
         ParseResult parsed,
         CancellationToken cancellationToken
     )
@@ -120,34 +172,38 @@ internal sealed class BackupCommand : ClusterCommand
         }
 
         await using var target = new AtomicFile(file);
-        string folder = Path.GetDirectoryName(FileNames.FollowLinks(file))!;
-        var disk = new DriveInfo(folder);
+        var disk = new DriveInfo(Path.GetDirectoryName(target.Content.Name)!);
         if (disk.DriveType == DriveType.Ram)
         {
             throw new UsageException(
-                $"{folder} is in memory, so the backup would vanish; name a disk, or - for standard output"
+                $"{disk} is in memory, so the backup would vanish; name a disk, or - for standard output"
             );
         }
 
         ServerSettings? settings = SharedOptions.ReadSettings(Shared.FolderOf(parsed));
-        NodeReserve? reserve = await NodeReserve.FindAsync(client, settings, disk, cancellationToken);
-        long bytes = await DownloadAsync(client, target.Content, reserve, cancellationToken);
+        Action<long> requireRoom;
+        if (parsed.GetValue(_auto))
+        {
+            long dataBytes = await client.Cluster.GetDataBytesAsync(cancellationToken);
+            NodeReserve reserve = NodeReserve.ForMaster(settings, disk, dataBytes);
+            requireRoom = count => folder!.MakeRoom(reserve, count);
+            requireRoom(dataBytes);
+        }
+        else
+        {
+            NodeReserve? reserve = await NodeReserve.FindAsync(client, settings, disk, cancellationToken);
+            requireRoom = count => reserve?.RequireRoom(count);
+        }
+
+        long bytes = await DownloadAsync(client, target.Content, requireRoom, cancellationToken);
         target.Complete(overwrite);
         return bytes;
     }
 
-    private IReadOnlyList<string> DeleteOldBackups(string newestFile, int keep)
+    private Task<int> PrintAsync(ParseResult parsed, BackupOutput backup)
     {
-        RotationResult rotation = BackupFolder.Rotate(newestFile, keep, TimeProvider.System.GetUtcNow());
-        if (rotation.FutureDated > 0)
-        {
-            Terminal.Report(
-                $"{rotation.FutureDated} backups have a later date than {newestFile}. "
-                    + "A clock was wrong, so they were neither counted nor deleted"
-            );
-        }
-
-        return rotation.Deleted;
+        string deleted = backup.Deleted.Count > 0 ? $"; {backup.Deleted.Count} older deleted" : "";
+        return PrintAsync(parsed, backup, backup.File, $"{backup.File}: {Bytes.Text(backup.Bytes)}{deleted}");
     }
 
     private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellationToken)
@@ -162,11 +218,11 @@ internal sealed class BackupCommand : ClusterCommand
     private async Task<long> DownloadAsync(
         DiststoreClient client,
         Stream to,
-        NodeReserve? reserve,
+        Action<long>? requireRoom,
         CancellationToken cancellationToken
     )
     {
         using var progress = new ProgressLine(Terminal);
-        return await new BackupDownload(client, progress.ReportBytes, reserve).RunAsync(to, cancellationToken);
+        return await new BackupDownload(client, progress.ReportBytes, requireRoom).RunAsync(to, cancellationToken);
     }
 }

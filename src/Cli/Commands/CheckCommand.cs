@@ -13,6 +13,7 @@ namespace Diststore.Cli.Commands;
 internal sealed class CheckCommand : CliCommand
 {
     private const double CallTimeoutSeconds = 8; // monitoring systems usually give up after 10 seconds
+    private const int MaxBackupHours = 26;
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly Option<int> _masters = new("--masters")
@@ -36,6 +37,12 @@ internal sealed class CheckCommand : CliCommand
         HelpName = "N",
     };
 
+    private readonly Option<string?> _backups = new("--backups")
+    {
+        Description = $"Warn unless this folder has a backup of the last {MaxBackupHours} hours.",
+        HelpName = "FOLDER",
+    };
+
     private readonly Option<string?> _wait = new("--wait")
     {
         Description =
@@ -55,7 +62,7 @@ internal sealed class CheckCommand : CliCommand
             "diststore check --nodes a,b,c --wait 5m"
         )
     {
-        AddParameters(_masters, _nodes, _gateways, _wait);
+        AddParameters(_masters, _nodes, _gateways, _backups, _wait);
     }
 
     /// <summary>Maps every failure to "critical", because monitoring systems know only the health levels.</summary>
@@ -69,6 +76,10 @@ internal sealed class CheckCommand : CliCommand
         try
         {
             health = await CheckUntilHealthyAsync(parsed, cancellationToken);
+            if (parsed.GetValue(_backups) is { } folder && !HasRecentBackup(folder))
+            {
+                health = health.WithWarning($"{folder} has no backup of the last {MaxBackupHours} hours");
+            }
         }
         catch (Exception exception)
         {
@@ -133,6 +144,12 @@ internal sealed class CheckCommand : CliCommand
         {
             return HealthOf(exception);
         }
+    }
+
+    private static bool HasRecentBackup(string folder)
+    {
+        DateTimeOffset now = TimeProvider.System.GetUtcNow();
+        return Directory.Exists(folder) && new BackupFolder(folder, now).NewestTime > now.AddHours(-MaxBackupHours);
     }
 
     private static Health HealthOf(Exception exception) =>

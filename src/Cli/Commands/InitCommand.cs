@@ -66,12 +66,21 @@ internal sealed class InitCommand : SetupCommand
             await ExplainAccessAsync(folder, settings);
         }
 
+        string backups =
+            folder.IsPackaged && PackagedService.HasSystemd
+                ? """
+                    Each node writes a daily backup to /var/backups/diststore/auto. Backups are not encrypted.
+                    If the cluster is only a cache, run on each node: systemctl disable --now diststore-backup.timer
+                    """
+                : $"""
+                    Nothing makes backups yet. Create a private folder for them, and let cron run this every hour:
+                      diststore backup /var/backups/diststore/auto/ --keep 7 --auto{folder.Option}
+                    """;
         await Terminal.Error.WriteLineAsync(
             $"""
             The admin token is in {folder.AdminTokenPath}. When all nodes run, give each program its own password:
               diststore token create NAME --role write{folder.Option}
-            Nothing makes backups yet. Create a private folder for them, and let cron run this every day:
-              diststore backup /var/backups/diststore/ --keep 7{folder.Option}
+            {backups}
             """
         );
         return await StartAsync(parsed, settings, cancellationToken);

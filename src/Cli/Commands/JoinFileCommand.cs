@@ -101,8 +101,10 @@ internal sealed class JoinFileCommand : CliCommand
 
     private Task<string> DeriveGatewayKeyAsync(JoinFile ofNode, CancellationToken cancellationToken)
     {
-        var program = new ExternalProgram(Terminal, "diststored");
-        program.Variables["Diststore__Security__ClusterKey"] = ofNode.ClusterKey;
+        var program = new ExternalProgram(Terminal, Daemon.ProgramName)
+        {
+            Configure = start => start.Environment["Diststore__Security__ClusterKey"] = ofNode.ClusterKey,
+        };
         return program.RunAsync(["--gateway-key", GatewayKeyName], cancellationToken);
     }
 

@@ -1,12 +1,14 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
+using Diststore.Cli.Redis;
+using Diststore.Cli.Setup;
+using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
 
 /// <summary>
-/// Replaces or deletes the data of the local node, which must be stopped. After a confirmation, runs the server program
-/// <c>diststored</c>, which does the work.
+/// Brings keys of a backup back into a running cluster, or lets <c>diststored</c> replace the data of a stopped node.
 /// </summary>
 internal sealed class RestoreCommand : CliCommand
 {
@@ -16,6 +18,30 @@ internal sealed class RestoreCommand : CliCommand
         HelpName = "FILE",
         Arity = ArgumentArity.ZeroOrOne,
     };
+
+    private readonly Option<string?> _match = new("--match")
+    {
+        Description = "Bring back the missing keys that match this pattern of SCAN, while the cluster runs.",
+        HelpName = "PATTERN",
+    };
+
+    private readonly Option<bool> _replace = new("--replace")
+    {
+        Description = "With --match: also overwrite or delete the matching keys that the cluster has.",
+    };
+
+    private readonly Option<string?> _to = new("--to")
+    {
+        Description = "With --match: the cluster's Redis port, as for import. Default: that of this machine.",
+        HelpName = "URL",
+    };
+
+    private readonly Option<string?> _fromCluster = new("--from-cluster")
+    {
+        Description = "Accept a backup of the cluster with this Cluster:Id.",
+        HelpName = "NAME",
+    };
+
     private readonly Option<bool> _empty = new("--empty")
     {
         Description =
@@ -34,22 +60,34 @@ internal sealed class RestoreCommand : CliCommand
     public RestoreCommand(SharedOptions shared)
         : base(
             "restore",
-            "Replace the data of the whole cluster with a backup. Stop all nodes first.",
+            "Bring back keys of a backup with --match. Or stop all nodes, and replace all data with a backup.",
             shared,
+            "diststore restore monday.backup --match 'jobs:*'",
             "diststore restore monday.backup",
             "diststore restore --empty",
             "diststore restore --source a"
         )
     {
-        AddParameters(_file, _empty, _source, _config, _yes);
+        AddParameters(_file, _match, _replace, _to, _fromCluster, _empty, _source, _config, _yes);
     }
 
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
+        string[] operation = OperationArguments(parsed);
+        if (parsed.GetValue(_match) is { } pattern && parsed.GetValue(_file) is { } file)
+        {
+            return await RestoreKeysAsync(file, pattern, parsed, cancellationToken);
+        }
+
+        if (parsed.GetValue(_replace) || (parsed.GetValue(_match) ?? parsed.GetValue(_to)) is not null)
+        {
+            throw new UsageException("--replace and --to need --match, which needs FILE");
+        }
+
         string[] arguments =
         [
-            .. OperationArguments(parsed),
+            .. operation,
             .. Daemon.SettingsArguments(parsed.GetValue(_config), Shared.FolderOf(parsed)),
         ];
         var daemon = new Daemon(Terminal);
@@ -67,6 +105,113 @@ internal sealed class RestoreCommand : CliCommand
         return await PrintAsync(parsed, new DoneOutput(report), report);
     }
 
+    private async Task<int> RestoreKeysAsync(
+        string file,
+        string pattern,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        ServerSettings? settings = SharedOptions.ReadSettings(Shared.FolderOf(parsed));
+        RedisAddress address = FindRedisPort(parsed, settings);
+        await using RedisClient redis = await ConnectAsync(address, "cluster");
+        using DiststoreClient http = Shared.CreateClient(parsed);
+
+        await using var node = new TemporaryNode(Terminal);
+        long neededBytes = 2 * new FileInfo(file).Length; // a compaction can double the store
+        NodeReserve? reserve = await NodeReserve.FindAsync(http, settings, node.Disk, cancellationToken);
+        if (node.Disk.AvailableFreeSpace < neededBytes || reserve?.HasRoom(neededBytes) == false)
+        {
+            throw new CommandFailedException(
+                ExitCode.File,
+                $"{node.Disk} has no room for {Bytes.Text(neededBytes)}; set XDG_CACHE_HOME to a folder on another disk"
+            );
+        }
+
+        Terminal.Report($"reading {file}");
+        string cluster = parsed.GetValue(_fromCluster) ?? settings?.Text["Cluster:Id"] ?? "diststore";
+        NodeAddresses started = await node.StartAsync(file, cluster, cancellationToken);
+        await using RedisClient backupRedis = await ConnectAsync(
+            RedisAddress.Parse($"redis://{node.Token}@{started.Redis}", "backup"),
+            "backup"
+        );
+        using var backupHttp = new DiststoreClient(
+            new DiststoreClientOptions { Addresses = { new Uri(started.Url) }, Token = node.Token }
+        );
+
+        var restore = new KeyRestore(
+            new(backupRedis, backupHttp),
+            new(redis, http),
+            parsed.GetValue(_replace),
+            Terminal,
+            cancellationToken
+        );
+        var counts = new RestoreOutput(Restored: 0, Deleted: 0);
+        bool hasChanges = await restore.PreviewAsync(pattern) > 0;
+        if (hasChanges && !await ConfirmAsync())
+        {
+            return ExitCode.Negative;
+        }
+
+        try
+        {
+            if (hasChanges)
+            {
+                counts = await restore.RunAsync(pattern);
+            }
+
+            await restore.DeleteTemporaryKeysAsync();
+        }
+        catch (Exception exception) when (exception is not UsageException && Failures.Of(exception) is { } failure)
+        {
+            throw Failures.Incomplete(
+                failure,
+                "some keys may be back. To restore the rest, repeat the command",
+                exception
+            );
+        }
+
+        string table = $"{counts.Restored:N0} keys restored, {counts.Deleted:N0} deleted";
+        return await PrintAsync(parsed, counts, $"{counts.Restored}\t{counts.Deleted}", table);
+
+        async Task<bool> ConfirmAsync() =>
+            parsed.GetValue(_yes) || await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellationToken);
+
+        Task<RedisClient> ConnectAsync(RedisAddress server, string role) =>
+            RedisClient.ConnectAsync(
+                server,
+                role,
+                Shared.RedisOptionsOf(parsed, server.Host),
+                subscribes: false,
+                cancellationToken
+            );
+    }
+
+    private RedisAddress FindRedisPort(ParseResult parsed, ServerSettings? settings)
+    {
+        DiststoreClientOptions http = Shared.ClientOptionsOf(parsed);
+        if (parsed.GetValue(_to) is { } url)
+        {
+            // The access token goes only to a host that gets it by HTTP too, and as safely.
+            RedisAddress named = RedisAddress.Parse(url, "cluster");
+            bool isKnown = http.Addresses.Any(address =>
+                address.IdnHost == named.Host && (named.UsesTls || address.Scheme == "http")
+            );
+            return isKnown ? named with { Password = named.Password ?? http.Token } : named;
+        }
+
+        int port = settings?.PortOf("Redis:Port") ?? 0;
+        if (port == 0 || !Shared.AddressesOf(parsed).AreFromSettings)
+        {
+            throw new UsageException(
+                "--match needs a Redis port of the cluster. Name it with --to, "
+                    + "or set Redis:Port on this machine and leave out --url"
+            );
+        }
+
+        return new RedisAddress(settings!.ClientAddress, port, settings.HasCertificate, User: null, http.Token);
+    }
+
     private string[] OperationArguments(ParseResult parsed)
     {
         string? file = parsed.GetValue(_file);
@@ -79,7 +224,8 @@ internal sealed class RestoreCommand : CliCommand
 
         if (file is not null)
         {
-            return ["--restore", Path.GetFullPath(file)];
+            string[] from = parsed.GetValue(_fromCluster) is { } cluster ? ["--from-cluster", cluster] : [];
+            return ["--restore", Path.GetFullPath(file), .. from];
         }
 
         if (source is not null)

@@ -44,6 +44,14 @@ internal static class Failures
             _ => null,
         };
 
+    /// <summary>Returns the failure of a command that has changed some keys already.</summary>
+    public static CommandFailedException Incomplete(CommandFailure failure, string advice, Exception cause)
+    {
+        // The code for an unavailable server would promise that nothing was changed.
+        int code = failure.Code == ExitCode.Unavailable ? ExitCode.Unknown : failure.Code;
+        return new CommandFailedException(code, $"{failure.Message}; {advice}", cause);
+    }
+
     /// <summary>
     /// Returns whether a write failed because the reading program has closed the pipe, as <c>head</c> does.
     /// </summary>

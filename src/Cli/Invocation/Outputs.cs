@@ -28,6 +28,8 @@ internal sealed record NewTokenOutput(string Name, string Role, string Token);
 // Deleted is null except in a dry run with --replace.
 internal sealed record RedisImportOutput(long Copied, long Skipped, long? Different, long? Deleted = null);
 
+internal sealed record RestoreOutput(long Restored, long Deleted);
+
 internal sealed record WriteOutput(string Status, string Key, string? Version);
 
 internal sealed record ClusterOutput(

@@ -1,62 +1,108 @@
 using System.Globalization;
-using System.Text.RegularExpressions;
+using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 
 namespace Diststore.Cli.Operating;
 
-/// <summary>The result of deleting old backups.</summary>
-/// <param name="Deleted">The paths of the deleted backups.</param>
-/// <param name="FutureDated">The number of backups with a date in the future.</param>
-internal sealed record RotationResult(IReadOnlyList<string> Deleted, int FutureDated);
-
-/// <summary>A folder of backups, which are named by their time: <c>diststore-20270102T030405Z.backup</c>.</summary>
-internal static partial class BackupFolder
+/// <summary>
+/// A folder of backups, which are named by their time: <c>diststore-20270102T030405Z.backup</c>. A backup with a future
+/// date comes from a wrong clock, and is neither counted nor deleted.
+/// </summary>
+internal sealed class BackupFolder(string path, DateTimeOffset now)
 {
-    // A running backup writes constantly. So if a partial file has not changed for this long, its writer has exited.
-    private static readonly TimeSpan AbandonedAfter = TimeSpan.FromDays(1);
+    private const string NameFormat = "'diststore-'yyyyMMdd'T'HHmmss'Z.backup'";
 
-    /// <summary>Returns the path for a backup that begins at the given time.</summary>
-    public static string PathForTime(string folder, DateTimeOffset now) =>
-        Path.Combine(
-            Path.GetFullPath(folder),
-            string.Create(CultureInfo.InvariantCulture, $"diststore-{now.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}.backup")
-        );
+    private readonly DirectoryInfo _folder = new(path);
 
-    /// <summary>
-    /// Deletes all but the newest backups, and the partial files that killed processes have left. A backup with a
-    /// future date comes from a wrong clock, and is neither deleted nor counted towards <paramref name="keepCount"/>.
-    /// </summary>
-    /// <param name="newestBackup">The path of the backup that was just written. It is never deleted.</param>
-    /// <param name="keepCount">The number of backups to keep.</param>
-    /// <param name="now">The time.</param>
-    public static RotationResult Rotate(string newestBackup, int keepCount, DateTimeOffset now)
+    /// <summary>The path of a backup that begins now.</summary>
+    public string NewFile =>
+        Path.Combine(_folder.FullName, now.UtcDateTime.ToString(NameFormat, CultureInfo.InvariantCulture));
+
+    /// <summary>The time of the newest backup, or null.</summary>
+    public DateTimeOffset? NewestTime => ListBackups().Select(TimeOf).FirstOrDefault();
+
+    public bool HasBackupOfToday => NewestTime?.UtcDateTime.Date == now.UtcDateTime.Date;
+
+    /// <summary>The paths of the backups that this object has deleted.</summary>
+    public List<string> Deleted { get; } = [];
+
+    /// <summary>Returns the path of the configuration that belongs to a backup.</summary>
+    public static string ConfigurationOf(string backup) => Path.ChangeExtension(backup, ".conf");
+
+    /// <summary>Keeps other backups out until the result is disposed, and deletes the files of killed ones.</summary>
+    public IDisposable Lock()
     {
-        string folder = Path.GetDirectoryName(newestBackup)!;
-        string[] backups = [.. Directory.EnumerateFiles(folder).Where(IsBackup)];
-
-        // The file names sort by time. So a backup is from the past unless its path sorts after pathForNow.
-        string pathForNow = PathForTime(folder, now);
-        string[] past = [.. backups.Where(path => string.CompareOrdinal(path, pathForNow) <= 0)];
-        string[] surplus =
-        [
-            .. past.OrderDescending(StringComparer.Ordinal).Skip(keepCount).Where(path => path != newestBackup),
-        ];
-        string[] abandoned =
-        [
-            .. Directory
-                .EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
-                .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - AbandonedAfter),
-        ];
-        foreach (string path in surplus.Concat(abandoned))
+        IDisposable locked = LockFile.Take(Path.Combine(_folder.FullName, "diststore.lock"));
+        foreach (FileInfo partial in _folder.GetFiles($"diststore-*.backup.*{AtomicFile.PartialEnding}"))
         {
-            File.Delete(path);
+            partial.Delete();
         }
 
-        return new RotationResult(surplus, FutureDated: backups.Length - past.Length);
+        return locked;
     }
 
-    private static bool IsBackup(string path) => BackupName().IsMatch(Path.GetFileName(path));
+    /// <summary>Deletes the oldest backups until that many bytes fit. Deletes none if that cannot succeed.</summary>
+    /// <exception cref="CommandFailedException">The bytes do not fit.</exception>
+    public void MakeRoom(NodeReserve reserve, long bytes)
+    {
+        while (!reserve.HasRoom(bytes))
+        {
+            FileInfo[] deletable = ListDeletable(keptCount: 1);
+            reserve.RequireRoom(bytes - deletable.Sum(static backup => backup.Length));
+            Array.ForEach([.. deletable.TakeLast(1)], Delete);
+        }
+    }
 
-    [GeneratedRegex(@"^diststore-\d{8}T\d{6}Z\.backup$")]
-    private static partial Regex BackupName();
+    /// <summary>Deletes all but the newest backups, and reports the further ones that stay.</summary>
+    public void Rotate(int keptCount, Terminal terminal)
+    {
+        Array.ForEach(ListDeletable(keptCount), Delete);
+        foreach (FileInfo large in ListBackups().Skip(keptCount))
+        {
+            terminal.Report(
+                $"kept {large}, because the later backups have less than half of its size. "
+                    + "If you have deleted that data on purpose, delete this file too"
+            );
+        }
+
+        int futureCount = _folder.GetFiles().Count(file => TimeOf(file) > now);
+        if (futureCount > 0)
+        {
+            terminal.Report(
+                $"{futureCount} backups have a later date than {NewFile}. "
+                    + "A clock was wrong, so they were neither counted nor deleted"
+            );
+        }
+    }
+
+    private static DateTimeOffset? TimeOf(FileInfo file) =>
+        DateTimeOffset.TryParseExact(
+            file.Name,
+            NameFormat,
+            CultureInfo.InvariantCulture,
+            DateTimeStyles.AssumeUniversal,
+            out DateTimeOffset time
+        )
+            ? time
+            : null;
+
+    // The newest is first.
+    private FileInfo[] ListBackups() =>
+        [.. _folder.GetFiles().Where(file => TimeOf(file) <= now).OrderByDescending(TimeOf)];
+
+    // The last large backup stays. Otherwise the backups of an emptied cluster would replace all good ones.
+    private FileInfo[] ListDeletable(int keptCount)
+    {
+        FileInfo[] backups = ListBackups();
+        long largestBytes = backups.Select(static backup => backup.Length).DefaultIfEmpty().Max();
+        FileInfo? lastLarge = Array.Find(backups, backup => 2 * backup.Length >= largestBytes);
+        return [.. backups.Skip(keptCount).Where(backup => backup != lastLarge)];
+    }
+
+    private void Delete(FileInfo backup)
+    {
+        backup.Delete();
+        File.Delete(ConfigurationOf(backup.FullName));
+        Deleted.Add(backup.FullName);
+    }
 }

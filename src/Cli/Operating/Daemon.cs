@@ -29,7 +29,7 @@ internal sealed record ListedVoter(string Address, string Role, bool Answers);
 /// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
 internal sealed class Daemon(Terminal terminal)
 {
-    private const string ProgramName = "diststored";
+    public const string ProgramName = "diststored";
 
     private readonly ExternalProgram _program = new(terminal, ProgramName);
 

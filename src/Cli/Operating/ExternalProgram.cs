@@ -12,8 +12,11 @@ internal sealed class ExternalProgram(Terminal terminal, string name)
 {
     private const int MaxOutputCharacters = 64 * 1024; // for standard output and for standard error, each
 
-    /// <summary>Further environment variables. Unlike arguments, they are hidden from other users.</summary>
-    public Dictionary<string, string> Variables { get; } = [];
+    /// <summary>Changes the start, such as its environment. Unlike arguments, that is hidden from others.</summary>
+    public Action<ProcessStartInfo>? Configure { get; init; }
+
+    /// <summary>Reads standard output to its end, and returns the result of a run.</summary>
+    public Func<StreamReader, Task<string>> ReadOutput { get; init; } = ReadLimitedAsync;
 
     /// <summary>Runs the program and returns its standard output.</summary>
     /// <param name="arguments">The arguments. Every user of the machine can read them.</param>
@@ -35,11 +38,7 @@ internal sealed class ExternalProgram(Terminal terminal, string name)
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        foreach ((string variable, string value) in Variables)
-        {
-            process.StartInfo.Environment[variable] = value;
-        }
-
+        Configure?.Invoke(process.StartInfo);
         try
         {
             process.Start();
@@ -49,7 +48,7 @@ internal sealed class ExternalProgram(Terminal terminal, string name)
             throw new CommandFailedException(ExitCode.File, $"cannot run {program}: {exception.Message}", exception);
         }
 
-        Task<string> output = ReadLimitedAsync(process.StandardOutput);
+        Task<string> output = ReadOutput(process.StandardOutput);
         Task<string> error = ReadLimitedAsync(process.StandardError);
         try
         {

@@ -64,6 +64,9 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         return new Health(HealthLevel.Ok, findings);
     }
 
+    public Health WithWarning(string finding) =>
+        Level == HealthLevel.Ok ? new(HealthLevel.Warning, [finding]) : new(Level, [.. Findings, finding]);
+
     private static string DescribeNodes(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";
 
     private static bool IsMissingMaster(ClusterState state, string name) =>

@@ -4,21 +4,16 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Operating;
 
-/// <summary>Keeps a backup from taking the free space that this machine's node needs on the same file system.</summary>
-/// <param name="node">The name of the node.</param>
+/// <summary>Keeps a large file from taking the free space that this machine's node needs on the same disk.</summary>
 /// <param name="data">The file system of the node's data.</param>
-/// <param name="target">The file system of the backup.</param>
+/// <param name="target">The file system of the file.</param>
 /// <param name="keptBytes">The space that must stay free.</param>
-internal sealed class NodeReserve(string node, DriveInfo data, DriveInfo target, long keptBytes)
+internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptBytes)
 {
     // If a backup ended just above the reserve, the node's next writes would reach it.
     private const int ReservesKept = 2;
 
-    /// <summary>Asks the cluster for the reserve. Returns null if the backup cannot affect a live node.</summary>
-    /// <param name="client">The cluster.</param>
-    /// <param name="settings">The settings of this machine, if it has any.</param>
-    /// <param name="target">The file system of the backup.</param>
-    /// <param name="cancellationToken">Cancels the request.</param>
+    /// <summary>Asks the cluster for the reserve. Returns null if the file cannot affect a live node.</summary>
     public static async Task<NodeReserve?> FindAsync(
         DiststoreClient client,
         ServerSettings? settings,
@@ -26,36 +21,54 @@ internal sealed class NodeReserve(string node, DriveInfo data, DriveInfo target,
         CancellationToken cancellationToken
     )
     {
-        if (settings?.Text["Data:Path"] is not { } path || !Directory.Exists(path))
-        {
-            return null;
-        }
-
-        // .NET cannot identify a file system. Another one of the same size passes here, but not in RequireRoom.
-        var data = new DriveInfo(Path.GetFullPath(path));
-        if (data.TotalSize != target.TotalSize)
+        if (FindSharedDisk(settings, target) is not { } data)
         {
             return null;
         }
 
         ClusterState cluster = await client.Cluster.GetAsync(cancellationToken);
-        NodeState? local = cluster.Nodes.FirstOrDefault(node => node.Name == settings.Name);
-        return local is null ? null : new NodeReserve(local.Name, data, target, ReservesKept * local.ReserveBytes);
+        NodeState? local = cluster.Nodes.FirstOrDefault(node => node.Name == settings!.Name);
+        return local is null ? null : new NodeReserve(data, target, ReservesKept * local.ReserveBytes);
     }
 
-    /// <summary>Throws unless the node keeps enough free space after a write of that size.</summary>
+    /// <summary>Returns the room that the node needs as a master (docs/guides/sizing.md), even if it is down.</summary>
+    public static NodeReserve ForMaster(ServerSettings? settings, DriveInfo target, long dataBytes) =>
+        FindSharedDisk(settings, target) is { } data
+            ? new NodeReserve(data, target, keptBytes: (4 * dataBytes) + (1 << 30))
+            : new NodeReserve(target, target, keptBytes: 0);
+
+    public bool HasRoom(long bytes) =>
+        Math.Max(data.AvailableFreeSpace, target.AvailableFreeSpace) - bytes >= keptBytes;
+
     /// <exception cref="CommandFailedException">The backup must stop.</exception>
-    public void RequireRoom(int bytes)
+    public void RequireRoom(long bytes)
     {
-        long freeBytes = Math.Max(data.AvailableFreeSpace, target.AvailableFreeSpace);
-        if (freeBytes - bytes < keptBytes)
+        if (!HasRoom(bytes))
         {
+            string reason =
+                keptBytes > 0
+                    ? $"would leave less than {Bytes.Text(keptBytes)} free on the disk of this machine's node, "
+                        + "which needs that room as a master"
+                    : "does not fit on the disk";
             throw new CommandFailedException(
                 ExitCode.File,
-                $"no backup was made, because it would leave less than {Bytes.Text(keptBytes)} free on the disk of "
-                    + $"the node {node}, which could stop writes. Back up to another disk, or delete older backups "
-                    + "and keep fewer"
+                $"no backup was made, because it {reason}. Back up to another disk, or delete other files"
             );
         }
+    }
+
+    private static DriveInfo? FindSharedDisk(ServerSettings? settings, DriveInfo target)
+    {
+        if (settings is null or { IsGateway: true })
+        {
+            return null;
+        }
+
+        // A data folder that this process cannot see may be on the same disk.
+        string? path = settings.Text["Data:Path"];
+        DriveInfo data = Directory.Exists(path) ? new DriveInfo(Path.GetFullPath(path)) : target;
+
+        // .NET cannot identify a file system. Another one of the same size passes here, but not in HasRoom.
+        return data.TotalSize == target.TotalSize ? data : null;
     }
 }

@@ -31,6 +31,9 @@ internal sealed class KeyWalk(RedisClient server, Terminal terminal, string acti
     /// <summary>Limits the pass to the keys of this type.</summary>
     public string? Type { get; init; }
 
+    /// <summary>The least size that a key counts as. It limits the number of keys that are visited at once.</summary>
+    public int MinKeyBytes { get; init; }
+
     /// <summary>Visits the name of each key.</summary>
     public Task VisitNamesAsync(Func<KeyName, Task> visit) =>
         VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(() => visit(key)))));
@@ -48,7 +51,7 @@ internal sealed class KeyWalk(RedisClient server, Terminal terminal, string acti
             foreach (KeyHeader key in headers.OfType<KeyHeader>())
             {
                 visits.Add(CountAsync(() => visit(key)));
-                bytes += WeightOf(key);
+                bytes += Math.Max(MinKeyBytes, WeightOf(key));
                 if (bytes >= MaxBytesAtOnce)
                 {
                     await Task.WhenAll(visits);

@@ -80,10 +80,7 @@ internal sealed class RedisImportRun(RedisClient source, RedisClient target, Ter
         }
         catch (Exception exception) when (exception is not SourceLostException && Failures.Of(exception) is { } failure)
         {
-            // The code for an unavailable server would promise that nothing was changed.
-            int code = failure.Code == ExitCode.Unavailable ? ExitCode.Unknown : failure.Code;
-            string message = $"{failure.Message}; the target may have a part of the data. {HowToRepeat}";
-            throw new CommandFailedException(code, message, exception);
+            throw Failures.Incomplete(failure, $"the target may have a part of the data. {HowToRepeat}", exception);
         }
     }
 

@@ -8,17 +8,17 @@ namespace Diststore.Cli.Setup;
 /// <param name="name">The name of the service.</param>
 internal sealed class PackagedService(Terminal terminal, string name)
 {
-    private readonly bool _hasSystemd = Directory.Exists("/run/systemd/system");
+    public static bool HasSystemd => Directory.Exists("/run/systemd/system");
 
     /// <summary>The command that shows the end of the service's log.</summary>
-    public string LogCommand => _hasSystemd ? $"journalctl -u {name} -n 20" : $"tail /var/log/diststore/{name}.log";
+    public string LogCommand => HasSystemd ? $"journalctl -u {name} -n 20" : $"tail /var/log/diststore/{name}.log";
 
     /// <summary>
     /// Starts the service now and at each boot. Does not wait for it, because it may wait for other machines.
     /// </summary>
     public async Task EnableAndStartAsync(CancellationToken cancellationToken)
     {
-        if (_hasSystemd)
+        if (HasSystemd)
         {
             await RunAsync("systemctl", ["enable", name], cancellationToken);
             await RunAsync("systemctl", ["start", "--no-block", name], cancellationToken);
@@ -31,7 +31,7 @@ internal sealed class PackagedService(Terminal terminal, string name)
     }
 
     public Task StopAsync(CancellationToken cancellationToken) =>
-        _hasSystemd
+        HasSystemd
             ? RunAsync("systemctl", ["stop", name], cancellationToken)
             : RunAsync("service", [name, "stop"], cancellationToken);
 

@@ -148,34 +148,8 @@ internal sealed class SettingsFolder(string? path)
     public IDisposable Lock()
     {
         RequireAccess();
-        var options = new FileStreamOptions
-        {
-            Mode = FileMode.OpenOrCreate,
-            Access = FileAccess.Write,
-            Share = FileShare.None,
-        };
         DurableFiles.CreateFolder(SecretsPath, ForOwner | UnixFileMode.UserExecute);
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = ForOwner;
-        }
-
-        string lockPath = Path.Combine(SecretsPath, "lock");
-        FileStream locked;
-        try
-        {
-            locked = new FileStream(lockPath, options);
-        }
-        catch (IOException exception) when (File.Exists(lockPath))
-        {
-            throw new CommandFailedException(
-                ExitCode.File,
-                $"cannot lock {_path}. If another command is changing it, try again when that one has ended: "
-                    + exception.Message,
-                exception
-            );
-        }
-
+        IDisposable locked = LockFile.Take(Path.Combine(SecretsPath, "lock"));
         string[] files =
         [
             KeyPath,

@@ -20,19 +20,10 @@ internal sealed class AtomicFile : IAsyncDisposable
     public AtomicFile(string path)
     {
         _path = FileNames.FollowLinks(path);
-        var options = new FileStreamOptions
-        {
-            Mode = FileMode.CreateNew,
-            Access = FileAccess.Write,
-            Share = FileShare.Delete, // Windows renames an open file only with this mode
-            BufferSize = 0, // writes are large
-        };
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
+        string incomplete = $"{_path}.{Path.GetRandomFileName()}{PartialEnding}";
 
-        Content = new FileStream($"{_path}.{Path.GetRandomFileName()}{PartialEnding}", options);
+        // Windows renames an open file only with FileShare.Delete.
+        Content = DurableFiles.OpenPrivate(incomplete, FileMode.CreateNew, FileShare.Delete);
     }
 
     /// <summary>The incomplete file.</summary>

@@ -30,9 +30,11 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
     /// </summary>
     public const long MaxPendingBytes = 32 * 1024 * 1024;
 
-    // A single entry above this size is stored with a put, and not with a transaction. A transaction sends values in
-    // Base64, which is a third longer, and must fit into a request of 8 MiB.
-    private const int PutThresholdBytes = 5 * 1024 * 1024;
+    /// <summary>
+    /// A single entry above this size is stored with a put, and not with a transaction. A transaction sends values in
+    /// Base64, which is a third longer, and must fit into a request of 8 MiB.
+    /// </summary>
+    public const int PutThresholdBytes = 5 * 1024 * 1024;
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Queue<(Batch Batch, Task Stored)> _sentBatches = new(); // the oldest first

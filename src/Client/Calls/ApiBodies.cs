@@ -11,6 +11,8 @@ internal sealed record ProblemResponse(string? Type = null, string? Detail = nul
 internal sealed record CountResponse(long Count, long Bytes, string? Next = null);
 
 // More is true if keys with the prefix may remain, so that the request must be repeated.
+internal sealed record DatabasesResponse(long SizeBytes);
+
 internal sealed record DeleteResponse(long Deleted, bool More = false);
 
 internal sealed record EventsResponse(ClusterEvent[] Events);

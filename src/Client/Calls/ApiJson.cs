@@ -19,6 +19,7 @@ namespace Diststore.Client;
 [JsonSerializable(typeof(ConfigurationResponse))]
 [JsonSerializable(typeof(ConfigurationChangeResponse))]
 [JsonSerializable(typeof(CountResponse))]
+[JsonSerializable(typeof(DatabasesResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
 [JsonSerializable(typeof(ElementsResponse))]
 [JsonSerializable(typeof(EventsResponse))]

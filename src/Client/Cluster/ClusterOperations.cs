@@ -106,6 +106,29 @@ public class ClusterOperations
         return _runner.OpenAsync(call, cancellationToken);
     }
 
+    /// <summary>Reports that a backup is on disk, for the command-line program.</summary>
+    internal Task ReportBackupStoredAsync(CancellationToken cancellationToken)
+    {
+        var call = new Call("backup_stored", HttpMethod.Post, $"{Path}/backup/stored", RetryCondition.Always);
+        return _runner.RunAsync<bool>(
+            call,
+            static (response, _) => response.Status == 204 ? new(true) : null,
+            cancellationToken
+        );
+    }
+
+    /// <summary>Returns the size of all keys and values, for the command-line program.</summary>
+    internal Task<long> GetDataBytesAsync(CancellationToken cancellationToken)
+    {
+        var call = new Call("databases", HttpMethod.Get, "/v1/databases", RetryCondition.Always);
+        return _runner.RunJsonAsync(
+            call,
+            ApiJson.Default.DatabasesResponse,
+            static (body, _) => body.SizeBytes,
+            cancellationToken
+        );
+    }
+
     /// <summary>Returns the latest events, the newest first. Only the command-line program uses this method.</summary>
     internal Task<ClusterEvent[]> GetEventsAsync(int limit, CancellationToken cancellationToken)
     {

@@ -5,7 +5,8 @@ namespace Diststore.Client;
 /// <summary>A number that rises with each holder of a lease, also after a failover or a restore of a backup.</summary>
 /// <remarks>
 /// A resource that remembers the highest fencing token, and refuses requests with a lower one, is safe from a former
-/// holder that resumes after a pause.
+/// holder that resumes after a pause. Across restores, the rise needs a correct clock and excludes
+/// <c>restore --source</c>.
 /// </remarks>
 /// <param name="Epoch">The epoch of the cluster, compared first.</param>
 /// <param name="Sequence">The sequence of the write that acquired the lease.</param>

@@ -11,8 +11,8 @@ public interface IClusterEvents
     /// <param name="cancellationToken">Ends the wait for other nodes.</param>
     ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default);
 
-    /// <summary>Records an event for an operator's completed request.</summary>
-    ValueTask ReportAsync(OperatorRequest request);
+    /// <summary>Records an event for an operator's completed request. Returns false if no node did so.</summary>
+    ValueTask<bool> ReportAsync(OperatorRequest request);
 }
 
 /// <summary>The importance of an event to an operator.</summary>
@@ -75,13 +75,13 @@ public enum OperatorAction
     /// <summary>A node became the primary of a new timeline.</summary>
     ForceElection = 2,
 
-    /// <summary>A master has sent a complete backup.</summary>
+    /// <summary>A client has stored a backup.</summary>
     Backup = 3,
 }
 
 /// <summary>An operator's completed request.</summary>
 /// <param name="Action">The request.</param>
-/// <param name="Node">The node that the request concerns.</param>
+/// <param name="Node">The node that the request concerns, or empty.</param>
 /// <param name="Token">The name of the operator's access token; <see langword="null"/> if none is required.</param>
 /// <param name="Duration">The length of a maintenance.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operatorrequest")]

@@ -56,7 +56,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
             "diststore.backup.last_time",
             MeasureLastBackup,
             unit: "s",
-            "When the last complete backup was sent, as Unix time."
+            "When the last backup was stored, as Unix time."
         );
     }
 
@@ -70,10 +70,10 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         return new EventList(_members.Current.Self, _eventLog.Latest(limit), LastBackup);
     }
 
-    public ValueTask ReportAsync(OperatorRequest request)
+    public ValueTask<bool> ReportAsync(OperatorRequest request)
     {
         _eventLog.Recorder.Requested(request);
-        return ValueTask.CompletedTask;
+        return new(true);
     }
 
     /// <summary>Stops the background work, and then sends the remaining events.</summary>

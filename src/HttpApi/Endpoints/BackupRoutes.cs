@@ -6,14 +6,14 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
 
-/// <summary><c>POST /v1/cluster/backup</c>: streams a consistent snapshot of a master while writes continue.</summary>
+/// <summary>Streams a consistent snapshot of a master while writes continue, and records that it was stored.</summary>
 internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
 {
     // A client is disconnected if it takes longer than this to read one part of the backup. Otherwise the master could
     // hold its snapshot forever.
-    private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(120);
 
-    public async Task InvokeAsync(HttpContext context, RequestTarget target)
+    public async Task DownloadAsync(HttpContext context, RequestTarget target)
     {
         if (!target.HasNoParameters(out string? problem))
         {
@@ -32,12 +32,7 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
 
         try
         {
-            bool isComplete = await StreamAsync(context, start);
-            if (isComplete)
-            {
-                var request = new OperatorRequest(OperatorAction.Backup, start.Node, TokenPrincipal.NameOf(context));
-                await events.ReportAsync(request);
-            }
+            await StreamAsync(context, start);
         }
         finally
         {
@@ -45,8 +40,26 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
         }
     }
 
-    // Returns whether the whole backup was sent.
-    private async Task<bool> StreamAsync(HttpContext context, Reply<Guid> start)
+    // Only the client knows whether a backup that was sent has reached a disk.
+    public async Task RecordStoredAsync(HttpContext context, RequestTarget target)
+    {
+        if (!target.HasNoParameters(out string? problem))
+        {
+            await Problems.WriteBadRequestAsync(context, problem);
+            return;
+        }
+
+        var request = new OperatorRequest(OperatorAction.Backup, Node: "", TokenPrincipal.NameOf(context));
+        if (!await events.ReportAsync(request))
+        {
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.ReadUnavailable, "no node answers");
+            return;
+        }
+
+        context.Response.StatusCode = StatusCodes.Status204NoContent;
+    }
+
+    private async Task StreamAsync(HttpContext context, Reply<Guid> start)
     {
         context.Response.ContentType = "application/octet-stream";
         ResponseWriter.SetSandboxHeaders(context.Response.Headers);
@@ -60,13 +73,13 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
                 // The backup has failed, but the status 200 may have been sent already. A broken connection tells the
                 // client that the backup is incomplete.
                 context.Abort();
-                return false;
+                return;
             }
 
             bool isEndOfBackup = bytes.Length == 0;
             if (isEndOfBackup)
             {
-                return true;
+                return;
             }
 
             try
@@ -78,10 +91,8 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
             catch (TimeoutException)
             {
                 context.Abort();
-                return false;
+                return;
             }
         }
-
-        return false;
     }
 }

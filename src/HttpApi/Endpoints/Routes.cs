@@ -103,8 +103,11 @@ internal static class Routes
 
     private static void MapAdministration(IEndpointRouteBuilder cluster)
     {
+        BackupRoutes backups = Create<BackupRoutes>(cluster);
+        cluster.MapPost("/backup", backups.DownloadAsync).AbortedOnRevocation();
+        cluster.MapPost("/backup/stored", backups.RecordStoredAsync);
+
         RoleRoutes roles = Create<RoleRoutes>(cluster);
-        cluster.MapPost("/backup", Create<BackupRoutes>(cluster).InvokeAsync).AbortedOnRevocation();
         cluster.MapPost("/step-down", roles.StepDownAsync);
         cluster.MapPost("/maintenance", roles.MaintainAsync);
         cluster.MapPost("/force-election", roles.ForceAsync);

@@ -138,7 +138,7 @@ internal static class OfflineOperations
         string report = "The store stays."; // --source keeps the node's own store
         if (backupFile is not null)
         {
-            report = RestoreBackup(settings, backupFile);
+            report = RestoreBackup(settings, backupFile, request.FromCluster);
         }
 
         NewClusterStore store = PrepareStoreForNewCluster(settings);
@@ -281,14 +281,19 @@ internal static class OfflineOperations
         }
     }
 
-    private static string RestoreBackup(SiloSettings settings, string file)
+    private static string RestoreBackup(SiloSettings settings, string file, string? fromCluster)
     {
         try
         {
             using FileStream backup = File.OpenRead(file);
-            BackupInfo restored = RocksStore.Restore(backup, settings.ToStoreOptions());
+            DateTimeOffset now = TimeProvider.System.GetUtcNow();
+            BackupInfo restored = RocksStore.Restore(backup, settings.ToStoreOptions(), fromCluster);
             string entries = FormatCount(restored.Entries);
-            return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}.";
+            bool isClockBehind = now < restored.MadeAt || StoreState.EpochAt(now) <= restored.Applied.Epoch;
+            string warning = isClockBehind
+                ? " Warning: this machine's clock is behind the backup, so fencing tokens may go back."
+                : "";
+            return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}.{warning}";
         }
         catch (StoreOpenException exception)
         {

@@ -65,13 +65,20 @@ internal enum OfflineAction
 /// The value of the operation's option, such as the file of <c>--restore</c>; empty for a flag such as <c>--empty</c>.
 /// </param>
 /// <param name="IsDryRun">Only check and describe what would change.</param>
-internal sealed record OfflineRequest(OfflineAction Action, string Argument, bool IsDryRun = false);
+/// <param name="FromCluster">The cluster of the backup to restore, if it is another one.</param>
+internal sealed record OfflineRequest(
+    OfflineAction Action,
+    string Argument,
+    bool IsDryRun = false,
+    string? FromCluster = null
+);
 
 /// <summary>The command line of <c>diststored</c>.</summary>
 internal sealed class SiloCommand : DaemonCommand
 {
     private readonly Option<string> _nodesOption;
     private readonly Option<bool> _dryRunOption;
+    private readonly Option<string> _fromClusterOption;
     private readonly Dictionary<OfflineAction, Option> _operationOptions;
 
     public SiloCommand()
@@ -116,7 +123,12 @@ internal sealed class SiloCommand : DaemonCommand
             "--dry-run",
             "With --restore, --source or --empty: only check, and say what would change."
         );
+        _fromClusterOption = AddOption("--from-cluster", "NAME", "With --restore: accept a backup of this cluster.");
+        ExitWithInputOption = AddFlag("--exit-with-input", "Exit at once when standard input ends.");
     }
+
+    /// <summary>The option that ends this process with its parent, even if that is killed.</summary>
+    public Option<bool> ExitWithInputOption { get; }
 
     /// <summary>Reads the arguments and the settings.</summary>
     /// <exception cref="ConfigurationException">An argument or a setting is unknown or invalid.</exception>
@@ -176,7 +188,7 @@ internal sealed class SiloCommand : DaemonCommand
             }
 
             string argument = given.Tokens.Count == 1 ? given.Tokens[0].Value : "";
-            request = new OfflineRequest(action, argument, isDryRun);
+            request = new OfflineRequest(action, argument, isDryRun, parsed.GetValue(_fromClusterOption));
         }
 
         if (isDryRun && !ChangesData(request))

@@ -58,7 +58,7 @@ internal sealed class StoreBackup(
     /// quarantine. The next <see cref="DataDirectory.Acquire"/> moves the new store into the data directory. The caller
     /// must already act as the owner of the data directory, see <see cref="OwnerImpersonation"/>.
     /// </summary>
-    public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options)
+    public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options, string fromCluster)
     {
         using DataDirectory directory = DataDirectory.AcquireStopped(options.Path);
         var folders = new QuarantineFolders(options.Path);
@@ -69,11 +69,12 @@ internal sealed class StoreBackup(
             folders.EnsureRoom();
             long start = file.Position;
             string clusterId = BackupFile.Check(file).ClusterId;
-            if (clusterId != options.ClusterId)
+            if (clusterId != fromCluster)
             {
                 throw new StoreOpenException(
                     StoreOpenProblem.OtherCluster,
-                    $"the backup is of the cluster '{clusterId}', not of '{options.ClusterId}'"
+                    $"the backup is of the cluster '{clusterId}', not of '{fromCluster}'. "
+                        + $"To restore it anyway, add --from-cluster {clusterId}"
                 );
             }
 
@@ -131,11 +132,9 @@ internal sealed class StoreBackup(
         // entries. So if the backup lacked entries, the next scrub notices that they are missing.
         var storeId = Guid.NewGuid();
         var timeline = Guid.NewGuid();
-
-        // Random, so that two stores that are restored from the same backup do not use the same epochs.
-        int skippedEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
+        int extraEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
         var clusterIdentity = Guid.NewGuid();
-        StoreState restored = state.Restored(timeline, skippedEpochs, clusterIdentity);
+        StoreState restored = state.Restored(timeline, options.TimeProvider.GetUtcNow(), extraEpochs, clusterIdentity);
         state = builder.Finish(storeId, restored);
         return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position, madeAt);
     }

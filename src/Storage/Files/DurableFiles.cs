@@ -40,6 +40,25 @@ internal static partial class DurableFiles
         changedFolders.ForEach(FsyncFolder);
     }
 
+    /// <summary>Opens a file for unbuffered writes. Only its owner can read a new one.</summary>
+    public static FileStream OpenPrivate(string file, FileMode mode, FileShare share, FileOptions flags = default)
+    {
+        var options = new FileStreamOptions
+        {
+            Mode = mode,
+            Access = FileAccess.Write,
+            Share = share,
+            Options = flags,
+            BufferSize = 0,
+        };
+        if (!OperatingSystem.IsWindows())
+        {
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        }
+
+        return new FileStream(file, options);
+    }
+
     /// <summary>Writes a file that only its owner can read. An interruption can leave a part of the content.</summary>
     public static void Write(string file, ReadOnlySpan<byte> content)
     {
@@ -133,18 +152,7 @@ internal static partial class DurableFiles
 
     private static void WriteContent(string file, ReadOnlySpan<byte> content)
     {
-        var options = new FileStreamOptions
-        {
-            Mode = FileMode.Create,
-            Access = FileAccess.Write,
-            BufferSize = 0,
-        };
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-
-        using var stream = new FileStream(file, options);
+        using FileStream stream = OpenPrivate(file, FileMode.Create, FileShare.Read);
         stream.Write(content);
         Fsync(stream.SafeFileHandle, file);
     }

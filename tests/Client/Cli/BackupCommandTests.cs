@@ -14,7 +14,11 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync();
+    public async Task InitializeAsync()
+    {
+        _server = await TestServer.StartAsync();
+        _server.Configuration.Change("Masters:MinInSync=2");
+    }
 
     public async Task DisposeAsync()
     {
@@ -72,7 +76,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         CliRun run = await BackUpAsync("", "--keep", "1", "--directory", settings.Path);
 
         Assert.Equal(ExitCode.File, run.Code);
-        Assert.Contains("the node a, which could stop writes. Back up to another", run.Error, StringComparison.Ordinal);
+        Assert.Contains("needs that room as a master. Back up to another", run.Error, StringComparison.Ordinal);
         Assert.Equal([Older], Files());
     }
 
@@ -115,23 +119,124 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Partial_files_of_killed_backups_are_deleted_after_a_day()
+    public async Task The_file_of_a_killed_backup_is_deleted_even_if_the_next_one_fails()
     {
-        string[] remains =
-        [
-            "diststore-20240101T000000Z.backup.x.partial",
-            "diststore-20250101T000000Z.backup.y.partial",
-            "main.backup.z.partial",
-        ];
-        Array.ForEach(remains, name => File.WriteAllText(_folder[name], ""));
-        foreach (int old in (int[])[0, 2])
-        {
-            File.SetLastWriteTimeUtc(Path.Combine(_folder.Path, remains[old]), DateTime.UtcNow.AddDays(-2));
-        }
+        await File.WriteAllTextAsync(_folder["diststore-20240101T000000Z.backup.x.partial"], "");
+        await File.WriteAllTextAsync(_folder["main.backup.z.partial"], "");
+        _server.Store.BackupParts = new([new byte[100]]);
 
+        Assert.Equal(ExitCode.Unavailable, (await BackUpAsync("", "--keep", "1")).Code);
+        Assert.Equal(["main.backup.z.partial"], Files());
+    }
+
+    [Fact]
+    public async Task The_file_of_a_running_backup_stays()
+    {
+        using IDisposable running = new BackupFolder(_folder.Path, DateTimeOffset.UtcNow).Lock();
+        await File.WriteAllTextAsync(_folder["diststore-20240101T000000Z.backup.x.partial"], "");
+
+        CliRun run = await BackUpAsync("");
+
+        Assert.Contains("another command", run.Error, StringComparison.Ordinal);
+        Assert.Contains("diststore-20240101T000000Z.backup.x.partial", Files());
+    }
+
+    [Fact]
+    public async Task Only_a_stored_backup_is_reported()
+    {
         Serve(10);
-        Assert.Equal(0, (await BackUpAsync("", "--keep", "1")).Code);
-        Assert.Equal(remains[1..], Files().Where(static name => name.EndsWith(".partial", StringComparison.Ordinal)));
+        Assert.Equal(0, (await CliRun.OfAsync(_server, "backup", "-")).Code);
+        _server.Store.BackupParts = new([new byte[100]]);
+        Assert.Equal(ExitCode.Unavailable, (await BackUpAsync("a.backup")).Code);
+        Assert.Empty(_server.Store.Reported);
+
+        Assert.Equal(0, (await CliRun.OfAsync(_server, "backup", "--stored")).Code);
+        Serve(10);
+        await BackUpAsync("a.backup");
+        Serve(10);
+        await BackUpAsync("");
+        Assert.Equal(3, _server.Store.Reported.Count(static request => request.Action == OperatorAction.Backup));
+    }
+
+    [Fact]
+    public async Task A_backup_and_its_configuration_are_written_and_deleted_together()
+    {
+        WriteBackup(day: 1, bytes: 42);
+        Serve(10);
+
+        string made = (await BackUpAsync("", "--keep", "1")).Output.Trim();
+
+        Assert.Equal([made, BackupFolder.ConfigurationOf(made)], Files().Select(name => _folder[name]));
+        string exported = (await CliRun.OfAsync(_server, "config", "export")).Output;
+        Assert.Equal(exported, await File.ReadAllTextAsync(BackupFolder.ConfigurationOf(made)));
+    }
+
+    [Theory]
+    [InlineData(60, 50, 40, new int[0])]
+    [InlineData(1050, 1000, 42, new[] { 2 })]
+    [InlineData(1000, 200, 42, new[] { 1 })]
+    public async Task The_last_large_backup_of_an_emptied_cluster_stays(
+        int first,
+        int second,
+        int third,
+        int[] keptDays
+    )
+    {
+        WriteBackup(day: 1, first);
+        WriteBackup(day: 2, second);
+        WriteBackup(day: 3, third);
+        Serve(10);
+
+        CliRun run = await BackUpAsync("", "--keep", "1");
+
+        Assert.Equal(keptDays.Select(NameOf), Backups()[..^1]);
+        Assert.Equal(keptDays.Length > 0, run.Error.Contains("less than half", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task An_automatic_backup_is_made_unless_the_folder_has_one_of_today()
+    {
+        var day = new DateTimeOffset(2024, 1, 1, 0, 0, 0, TimeSpan.Zero);
+        WriteBackup(day: 1, bytes: 42);
+        Assert.True(new BackupFolder(_folder.Path, day.AddHours(23)).HasBackupOfToday);
+        Assert.False(new BackupFolder(_folder.Path, day.AddHours(24)).HasBackupOfToday);
+        Serve(10);
+
+        Assert.NotEmpty((await BackUpAsync("", "--keep", "7", "--auto")).Output);
+        CliRun again = await BackUpAsync("", "--keep", "7", "--auto");
+
+        Assert.Equal((0, "", ""), (again.Code, again.Output, again.Error));
+    }
+
+    [Fact]
+    public async Task An_automatic_backup_leaves_room_for_a_master_even_if_the_node_is_down()
+    {
+        WriteBackup(day: 1, bytes: 42);
+        WriteBackup(day: 2, bytes: 42);
+        using TempDirectory settings = SetUpNode(_folder["no data yet"], reserveBytes: 0);
+        _server.Store.LiveBytes = new DriveInfo(_folder.Path).AvailableFreeSpace / 4;
+        Serve(10);
+
+        CliRun run = await BackUpAsync("", "--keep", "7", "--auto", "--directory", settings.Path);
+
+        Assert.Equal(ExitCode.File, run.Code);
+        Assert.Contains("Back up to another disk", run.Error, StringComparison.Ordinal);
+        Assert.Equal([NameOf(1), NameOf(2)], Backups());
+        Assert.NotEmpty(_server.Store.BackupParts); // the download has not begun
+    }
+
+    [Fact]
+    public async Task Check_warns_of_an_old_backup_only_if_it_gets_the_folder()
+    {
+        _server.Store.Status = FakeCluster.Healthy;
+        WriteBackup(day: 1, bytes: 42);
+        Assert.Equal(0, (await CliRun.OfAsync(_server, "check")).Code);
+        Assert.Equal(1, (await CliRun.OfAsync(_server, "check", "--backups", _folder["none"])).Code);
+        CliRun old = await CliRun.OfAsync(_server, "check", "--backups", _folder.Path);
+        Assert.Equal((1, $"WARNING: {_folder.Path} has no backup of the last 26 hours.\n"), (old.Code, old.Output));
+
+        await File.WriteAllTextAsync(new BackupFolder(_folder.Path, DateTimeOffset.UtcNow.AddHours(-25)).NewFile, "");
+        Assert.Equal(0, (await CliRun.OfAsync(_server, "check", "--backups", _folder.Path)).Code);
     }
 
     [Fact]
@@ -159,7 +264,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         CliRun run = await BackUpAsync("", "--keep", "2", "-o", "table");
         Assert.Equal(0, run.Code);
         Assert.EndsWith(": 42 bytes; 2 older deleted\n", run.Output, StringComparison.Ordinal);
-        Assert.Equal(others.Length + 2, Files().Length);
+        Assert.Equal(others.Length + 3, Files().Length);
         Assert.Contains("diststore-20250101T000001Z.backup", Files());
         Assert.All(others, file => Assert.Contains(file, Files()));
     }
@@ -181,7 +286,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
             $"diststore: 2 backups have a later date than {run.Output.Trim()}. A clock was wrong, so they were neither counted nor deleted\n",
             run.Error
         );
-        Assert.Equal([earlier[1], Path.GetFileName(run.Output.Trim()), .. later], Files());
+        Assert.Equal([earlier[1], Path.GetFileName(run.Output.Trim()), .. later], Backups());
     }
 
     [Fact]
@@ -190,6 +295,8 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Serve(10);
         Assert.Equal(2, (await BackUpAsync("a.backup", "--keep", "2")).Code);
         Assert.Equal(2, (await BackUpAsync("", "--keep", "0")).Code);
+        Assert.Equal(2, (await BackUpAsync("", "--auto")).Code);
+        Assert.Equal(2, (await BackUpAsync("a.backup", "--stored")).Code);
         Assert.Equal(2, (await BackUpAsync("a.backup", "--verify", "--keep", "2")).Code);
         Assert.Equal(6, (await BackUpAsync("none/a.backup")).Code);
         await _server.StopAsync();
@@ -262,6 +369,16 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [InlineData(999_500, "1.00 MB")]
     [InlineData(long.MaxValue, "9223372 TB")]
     public void Amounts_have_three_digits(long bytes, string text) => Assert.Equal(text, Bytes.Text(bytes));
+
+    private static string NameOf(int day) => $"diststore-202401{day:00}T000000Z.backup";
+
+    private void WriteBackup(int day, int bytes)
+    {
+        File.WriteAllBytes(_folder[NameOf(day)], new byte[bytes]);
+        File.WriteAllText(BackupFolder.ConfigurationOf(_folder[NameOf(day)]), "");
+    }
+
+    private string[] Backups() => [.. Files().Where(static name => name.EndsWith(".backup", StringComparison.Ordinal))];
 
     private Task<CliRun> BackUpAsync(string file, params string[] options) =>
         CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);

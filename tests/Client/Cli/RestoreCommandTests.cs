@@ -9,6 +9,7 @@ public sealed class RestoreCommandTests : IDisposable
 
     [SkippableTheory]
     [InlineData("--restore /monday.backup", "/monday.backup")]
+    [InlineData("--restore /monday.backup --from-cluster live", "/monday.backup", "--from-cluster", "live")]
     [InlineData("--empty", "--empty")]
     [InlineData("--source a", "--source", "a")]
     public async Task The_daemon_says_what_changes_and_does_it_after_a_yes(string operation, params string[] arguments)
@@ -42,10 +43,25 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Single(_daemon.Asked);
     }
 
+    [SkippableFact]
+    public async Task Keys_need_a_Redis_port()
+    {
+        await File.WriteAllTextAsync(Path.Combine(_daemon.Folder, "diststore.json"), "{}");
+        CliRun run = await _daemon
+            .Around()
+            .RunAsync("restore", "a.backup", "--match", "*", "--directory", _daemon.Folder);
+        Assert.Equal(2, run.Code);
+        Assert.Contains("--match needs a Redis port", run.Error, StringComparison.Ordinal);
+        Assert.Empty(_daemon.Asked);
+    }
+
     [SkippableTheory]
     [InlineData]
     [InlineData("monday.backup", "--empty")]
     [InlineData("--source", "a", "--empty")]
+    [InlineData("--empty", "--match", "*")]
+    [InlineData("monday.backup", "--replace")]
+    [InlineData("monday.backup", "--to", "redis://a")]
     public async Task One_operation_is_required(params string[] arguments)
     {
         Assert.Equal(2, (await _daemon.Around().RunAsync(["restore", .. arguments, "--yes"])).Code);

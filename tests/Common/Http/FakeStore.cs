@@ -92,10 +92,13 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         return new(new EventList(IsSilent ? "" : Name, [.. Events.Take(limit)]));
     }
 
-    public ValueTask ReportAsync(OperatorRequest request)
+    /// <summary>The size of the data that listings report.</summary>
+    public long LiveBytes { get; set; }
+
+    public ValueTask<bool> ReportAsync(OperatorRequest request)
     {
         Reported.Enqueue(request);
-        return ValueTask.CompletedTask;
+        return new(!IsSilent);
     }
 
     /// <summary>The first operation of the last write.</summary>
@@ -347,7 +350,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
                 )),
         ];
         bool more = keys.Length > query.Limit;
-        var totals = new KeyTotals(new(new long[KeyCounts.Length]), 0, 0, 0, InSync: 1, EvictableDatabases: []);
+        var totals = new KeyTotals(new(new long[KeyCounts.Length]), LiveBytes, 0, 0, InSync: 1, EvictableDatabases: []);
         LogPosition position = ListedUpTo ?? new LogPosition(1, _sequence);
         ListResult page =
             query.Fields == ListFields.Count

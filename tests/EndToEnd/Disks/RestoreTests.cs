@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.Tests.Common;
@@ -49,6 +50,34 @@ public sealed class RestoreTests
         Assert.All(cluster.Nodes, static node =>
             Assert.False(node.Output.Contains(" fail: ", StringComparison.Ordinal), node.Output)
         );
+    }
+
+    [Theory, Trait("Category", "nightly")]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Each_restore_of_one_backup_gives_higher_versions(bool hasWrites)
+    {
+        using var directory = new TempDirectory();
+        await using ProcessCluster cluster = await ProcessCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        SiloProcess node = cluster[1];
+        await HttpCalls.SteadyAsync(() =>
+            hasWrites ? node.Http.PutAsync("key", "1") : node.Http.ReadStrongAsync("key")
+        );
+        Answer backup = await node.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup");
+        await File.WriteAllBytesAsync(directory["backup"], backup.Body);
+        long lastEpoch = 1;
+        for (int restore = 0; restore < 3; restore++)
+        {
+            node.Kill();
+            (int exit, string output) = await node.RunAsync(Timeout, "--restore", directory["backup"]);
+            Assert.True(exit == 0 && !output.Contains("Warning", StringComparison.Ordinal), output);
+            await cluster.StartAgainAsync();
+
+            Answer put = await HttpCalls.SteadyAsync(() => node.Http.PutAsync("lease", "1"));
+            long epoch = long.Parse(put.ETag!.Trim('"').Split('-')[0], CultureInfo.InvariantCulture);
+            Assert.InRange(epoch, lastEpoch + 1000, 1L << 53);
+            lastEpoch = epoch;
+        }
     }
 
     [SkippableFact, Trait("Category", "nightly")]

@@ -90,7 +90,7 @@ public sealed class SetupTests : IDisposable
 
     private async Task<string> RunAsync(string machine, string script, int exitCode = 0)
     {
-        string diststore = $"diststore() {{ '{Launcher(Programs.Cli)}' \"$@\"; }};";
+        string diststore = $"diststore() {{ '{Programs.Launcher(Programs.Cli)}' \"$@\"; }};";
         (int code, string output) = await ChildProcess.RunAsync(
             _folder.Path,
             ["bash", "-ec", $"{Variables(machine)} {diststore} {script}"]
@@ -101,8 +101,5 @@ public sealed class SetupTests : IDisposable
 
     private static string Variables(string machine) =>
         $"export DISTSTORE_DIRECTORY={machine} DOTNET_ROOT='{Path.GetDirectoryName(Environment.ProcessPath)}' "
-        + $"DISTSTORED='{Launcher(Programs.Silo)}' DISTSTORE_GATEWAY='{Launcher(Programs.Gateway)}';";
-
-    // Returns the program that starts an assembly without "dotnet" in front.
-    private static string Launcher(IReadOnlyList<string> command) => command[^1][..^".dll".Length];
+        + $"DISTSTORED='{Programs.Launcher(Programs.Silo)}' DISTSTORE_GATEWAY='{Programs.Launcher(Programs.Gateway)}';";
 }

@@ -181,7 +181,7 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await page.SetViewportSizeAsync(1440, 900);
         await page.GetByText("No backup").WaitForAsync();
         using var empty = new ByteArrayContent([]);
-        Assert.Equal(200, (await machine.Api.SendAsync(HttpMethod.Post, "/v1/cluster/backup", empty)).Status);
+        Assert.Equal(204, (await machine.Api.SendAsync(HttpMethod.Post, "/v1/cluster/backup/stored", empty)).Status);
 
         var memoryAndProcessor = new Regex(@"\d [MG]B\s*[\d.]*[1-9][\d.]* %");
         ILocator[] parts =

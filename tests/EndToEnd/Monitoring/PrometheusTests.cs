@@ -115,7 +115,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         await prometheus.ReloadAsync();
 
         await ExpectAsync("no backup", BackupTooOld);
-        Assert.Equal(200, (await gateway.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Status);
+        Assert.Equal(204, (await gateway.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup/stored")).Status);
         await ExpectAsync("a backup");
 
         string ballast = Path.Combine(disk.Path, "ballast");

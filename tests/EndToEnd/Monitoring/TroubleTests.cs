@@ -48,7 +48,7 @@ public sealed class TroubleTests(ITestOutputHelper output) : IAsyncLifetime
         ClusterView view = await _cluster.WaitForTwoMastersAsync(_cluster[1], Eventually.Timeout);
         _primary = _cluster[view.Primary!];
         using GatewayProcess gateway = await _cluster.StartGatewayAsync($"Redis:Port={_redisPorts[1]}");
-        Assert.Equal(200, (await gateway.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Status);
+        Assert.Equal(204, (await gateway.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup/stored")).Status);
         MonitoringFiles.CopyTo(_directory.Path, _cluster);
         MonitoringFiles.ShortenWaitingTimes(_directory.Path);
         _prometheus = await PrometheusServer.StartAsync(machine: null, _directory.Path);

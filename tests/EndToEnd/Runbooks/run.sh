@@ -84,7 +84,7 @@ boot() {
 # systemctl ACTION [--now | --no-block] SERVICE
 # The form with --root is that of update-rc.d.
 for service; do :; done
-case $1 in --root=*) exit ;; disable) action=stop ;; *) action=$1 ;; esac
+case $1 in --root=* | daemon-reload) exit ;; disable) action=stop ;; *) action=$1 ;; esac
 if [ "$2" = --no-block ]; then exec service "$service" "$action" --no-block; fi
 exec service "$service" "$action"
 END
@@ -160,6 +160,16 @@ start_redis() {
 
 redis_on_a() { on a REDISCLI_AUTH="$(<"$work/a/etc/diststore/secrets/admin-token")" redis-cli -e "$@"; }
 
+# make_daily_backup: does the work of the timer, and gives the files the time that the page shows.
+make_daily_backup() {
+  local made
+  daily=/var/backups/diststore/auto/diststore-20270102T030405Z
+  on a mkdir -p "${daily%/*}"
+  made=$(on a diststore backup "${daily%/*}" --keep 7)
+  on a mv "$made" "$daily.backup"
+  on a mv "${made%.backup}.conf" "$daily.conf"
+}
+
 # quarantine_store: node a quarantines its store, as if the others had lost its writes. The cluster loses two keys.
 quarantine_store() {
   local store=01234567-89ab-cdef-0123-456789abcdef marker=/var/lib/diststore/diststore.quarantine-2027-01-02T03-04-05Z
@@ -202,6 +212,9 @@ prepare() {
     back-up-and-restore)
       redis_on_a rpush jobs:mail {1..3000} # a list that needs pages
       leaked=$(on a diststore token create leaked --role read)
+      make_daily_backup
+      revoke "$leaked"
+      redis_on_a del jobs:mail
       ;;
     lost-writes) quarantine_store ;;
     upgrade)
@@ -229,7 +242,6 @@ prepare_block() {
       add_certificate
       ;;
     *'token recover'*) lose_admin_tokens ;;
-    *'backup --verify'*) revoke "$leaked" ;; # the backup and the export are older than this
   esac
 }
 
@@ -249,7 +261,7 @@ finish() {
       ;;
     back-up-and-restore)
       keeps_configuration a b c
-      has "$(on a diststore config apply /var/backups/diststore/cluster.conf)" "skipped the token leaked"
+      has "$(on a diststore config apply "$daily.conf")" "skipped the token leaked"
       keeps_configuration a
       ;;
     lost-masters) keeps_configuration b ;; # after "voters new", and an election that the admin token has forced

@@ -186,7 +186,12 @@ internal sealed record SimBackup(StoreState Restored, IReadOnlyList<Entry> Entri
     {
         IReadOnlyList<Entry> entries = EntriesOf(content);
         return new SimBackup(
-            content.State.Restored(RandomIds.Create(random), random.Next(), RandomIds.Create(random)),
+            content.State.Restored(
+                RandomIds.Create(random),
+                DateTimeOffset.UnixEpoch,
+                random.Next(),
+                RandomIds.Create(random)
+            ),
             entries
         );
     }

@@ -57,11 +57,7 @@ public sealed class BackupTests : IDisposable
         Assert.NotEqual(store.Id, restored.Id);
         Assert.NotEqual(state.Timeline, restored.State.Timeline);
         Assert.DoesNotContain(restored.State.ClusterIdentity, new[] { Guid.Empty, state.ClusterIdentity });
-        Assert.InRange(
-            restored.State.HighestEpoch,
-            state.HighestEpoch + 1000,
-            state.HighestEpoch + 1000 + int.MaxValue
-        );
+        Assert.InRange(restored.State.HighestEpoch, StoreState.EpochAt(info.MadeAt), long.MaxValue);
         Assert.Equal(
             state with
             {
@@ -275,8 +271,11 @@ public sealed class BackupTests : IDisposable
 
         Assert.Equal(StoreOpenProblem.OtherCluster, refusal.Problem);
         Assert.Contains($"'{_folder.Options.ClusterId}', not of 'another'", refusal.Message, StringComparison.Ordinal);
+        Assert.EndsWith($"--from-cluster {_folder.Options.ClusterId}", refusal.Message, StringComparison.Ordinal);
         file.Position = 0;
-        RocksStore.Restore(file, _other.Options);
+        RocksStoreOptions staging = _other.Options with { ClusterId = "another" };
+        RocksStore.Restore(file, staging, fromCluster: _folder.Options.ClusterId);
+        Assert.Equal(10, RocksStore.ReadState(staging).Entries);
     }
 
     [Fact]

@@ -238,7 +238,7 @@ public sealed class StoreStateTests
         state = state.WithPurged(purge, 1);
         Assert.Equal(0, state.StartSync(4, SyncKind.Full, Timeline)!.Idempotency.PurgedThrough);
         Assert.Equal(1, state.StartSync(4, SyncKind.Changes, Timeline)!.Idempotency.PurgedThrough);
-        Assert.Equal(state.Idempotency, state.Restored(Guid.NewGuid(), 0, Guid.NewGuid()).Idempotency);
+        Assert.Equal(state.Idempotency, state.Restored(Guid.NewGuid(), default, 0, Guid.NewGuid()).Idempotency);
     }
 
     [Fact]
@@ -258,7 +258,10 @@ public sealed class StoreStateTests
             (state.ShortIdempotency.PurgedThrough, state.Idempotency.PurgedThrough, state.NextPurge!.Value.IsShort)
         );
         Assert.Equal(0, state.StartSync(4, SyncKind.Full, Timeline)!.ShortIdempotency.PurgedThrough);
-        Assert.Equal(state.ShortIdempotency, state.Restored(Guid.NewGuid(), 0, Guid.NewGuid()).ShortIdempotency);
+        Assert.Equal(
+            state.ShortIdempotency,
+            state.Restored(Guid.NewGuid(), default, 0, Guid.NewGuid()).ShortIdempotency
+        );
     }
 
     [Fact]

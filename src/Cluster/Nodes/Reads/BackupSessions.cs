@@ -20,7 +20,8 @@ internal sealed class BackupSessions(NodeContext context)
 
     public const int PartBytes = 512 << 10;
 
-    private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
+    // Longer than the time that the HTTP API gives a client to read one part.
+    private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(150);
     private static readonly TimeSpan DiskCheckPeriod = TimeSpan.FromMilliseconds(100);
 
     private readonly Dictionary<Guid, Session> _openSessions = [];

@@ -14,7 +14,7 @@ namespace Diststore.Core.Model.Monitoring;
 /// <param name="record">Stores an event. It must not block.</param>
 public sealed class EventRecorder(string node, Action<EventDraft> record)
 {
-    /// <summary>The kind of the event of a complete backup.</summary>
+    /// <summary>The kind of the event of a stored backup.</summary>
     public const string BackupKind = "backup";
 
     private const string SplitBrainKind = "split-brain";
@@ -122,7 +122,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
                 );
                 break;
             default:
-                Info(BackupKind, $"{request.Node} sent a backup", requestedBy);
+                Info(BackupKind, "A backup was stored", requestedBy);
                 break;
         }
     }

@@ -534,22 +534,27 @@ public sealed record StoreState(
         };
     }
 
+    /// <summary>Returns the epoch of a restore: the Unix time in microseconds. It is exact in a double.</summary>
+    public static long EpochAt(DateTimeOffset time) => time.ToUnixTimeMilliseconds() * 1000;
+
     /// <summary>
     /// Returns the state of a store that is restored from a backup of this one. The restored store has a new timeline
-    /// and no view. It skips the epochs that may have been used after the backup.
+    /// and no view. Its epoch comes from the clock, and so exceeds those of earlier restores of any backup.
     /// </summary>
     /// <param name="timeline">The random id of the new timeline.</param>
+    /// <param name="now">The time.</param>
     /// <param name="extraEpochs">
-    /// Further epochs to skip. The caller draws this number at random, so that two clusters that are restored from the
-    /// same backup use different epochs.
+    /// A random number of epochs to skip if the clock is behind the backup's epoch. Otherwise two restores would use
+    /// the same epochs.
     /// </param>
     /// <param name="cluster">The random identity of the new cluster.</param>
-    public StoreState Restored(Guid timeline, int extraEpochs, Guid cluster)
+    public StoreState Restored(Guid timeline, DateTimeOffset now, int extraEpochs, Guid cluster)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(extraEpochs);
+        long lowestEpoch = HighestEpoch + SkippedEpochs;
         return Empty with
         {
-            HighestEpoch = HighestEpoch + SkippedEpochs + extraEpochs,
+            HighestEpoch = EpochAt(now) > lowestEpoch ? EpochAt(now) : lowestEpoch + extraEpochs,
             Timeline = timeline,
             Epochs = Epochs,
             Applied = Applied,
@@ -604,9 +609,9 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state without the view, as a store of another cluster. A store without replicated data becomes like
-    /// a new one. A store with replicated data skips epochs, because the former masters may have used the epochs after
-    /// <see cref="HighestEpoch"/>.
+    /// Returns the state without the view, as a store of another cluster. A store without replicated data that may join
+    /// any cluster becomes like a new one. Any other store skips epochs, because the former masters may have used the
+    /// epochs after <see cref="HighestEpoch"/>.
     /// </summary>
     /// <param name="epoch">
     /// The highest epoch that the caller knows. If the store has seen a higher one, nothing changes.
@@ -624,6 +629,7 @@ public sealed record StoreState(
         {
             return Empty with
             {
+                HighestEpoch = cluster == Guid.Empty ? 0 : HighestEpoch + SkippedEpochs,
                 LocalOnlyEntries = LocalOnlyEntries,
                 LocalBytes = LocalBytes,
                 ClusterIdentity = cluster,

@@ -37,6 +37,15 @@ public sealed class BackupTests
     }
 
     [Fact]
+    public async Task A_report_that_no_node_records_is_refused()
+    {
+        await using var server = await TestServer.StartAsync();
+        Assert.Equal(204, (await server.SendAsync("POST", "/v1/cluster/backup/stored")).Status);
+        server.Store.IsSilent = true;
+        Assert.Equal(503, (await server.SendAsync("POST", "/v1/cluster/backup/stored")).Status);
+    }
+
+    [Fact]
     public async Task A_backup_requires_POST()
     {
         await using var server = await TestServer.StartAsync();

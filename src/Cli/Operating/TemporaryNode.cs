@@ -1,0 +1,116 @@
+using System.Diagnostics;
+using System.Security.Cryptography;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
+using Diststore.Storage.Files;
+
+namespace Diststore.Cli.Operating;
+
+/// <summary>The line that <c>diststored --http-port 0</c> prints when it is ready.</summary>
+internal sealed record NodeAddresses(string Url, string Redis);
+
+/// <summary>
+/// A single node with the data of a backup. Random secrets protect its ports. The node ends with this process. If that
+/// is killed, the next one deletes the folder.
+/// </summary>
+internal sealed class TemporaryNode : IAsyncDisposable
+{
+    private const int SecretLength = 64;
+
+    private readonly ExternalProgram _daemon;
+    private readonly string _folder;
+    private readonly IDisposable _lock;
+    private readonly CancellationTokenSource _kill = new();
+    private readonly TaskCompletionSource<string> _readyLine = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private Task _running = Task.CompletedTask;
+
+    /// <summary>Creates an empty folder. In one like /var/tmp, another user could prepare links for root.</summary>
+    public TemporaryNode(Terminal terminal)
+    {
+        string home = Environment.GetFolderPath(Environment.SpecialFolder.UserProfile);
+        string cache = Path.GetFullPath(terminal.GetVariable("XDG_CACHE_HOME") ?? Path.Combine(home, ".cache"));
+        DurableFiles.CreateFolder(cache);
+        _folder = Path.Combine(cache, "diststore-restore");
+        _lock = LockFile.Take($"{_folder}.lock");
+        if (Directory.Exists(_folder))
+        {
+            Directory.Delete(_folder, recursive: true);
+        }
+
+        DurableFiles.CreateFolder(_folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        _daemon = new ExternalProgram(terminal, Daemon.ProgramName) { Configure = Isolate, ReadOutput = ReadLogAsync };
+    }
+
+    /// <summary>The file system of the node's data.</summary>
+    public DriveInfo Disk => new(_folder);
+
+    /// <summary>The node's access token.</summary>
+    public string Token { get; } = RandomNumberGenerator.GetHexString(SecretLength);
+
+    /// <summary>Restores a backup of the named cluster, and starts the node.</summary>
+    /// <exception cref="CommandFailedException">The backup is damaged, or of another cluster.</exception>
+    public async Task<NodeAddresses> StartAsync(string backup, string cluster, CancellationToken cancellationToken)
+    {
+        string[] arguments =
+        [
+            "--exit-with-input",
+            "--data=data",
+            "--name=backup",
+            $"--Diststore:Cluster:Id={cluster}",
+            "--Diststore:Data:CacheBytes=32MiB",
+            "--Diststore:LocalCache:MaxBytes=1MiB",
+        ];
+        await _daemon.RunAsync([.. arguments, "--restore", Path.GetFullPath(backup)], cancellationToken);
+        _running = _daemon.RunAsync([.. arguments, "--http-port=0"], _kill.Token);
+        await await Task.WhenAny(_readyLine.Task, _running).WaitAsync(cancellationToken);
+        if (!_readyLine.Task.IsCompleted)
+        {
+            throw new CommandFailedException(ExitCode.Unavailable, "the temporary node was stopped");
+        }
+
+        return CliJson.Parse<NodeAddresses>(await _readyLine.Task);
+    }
+
+    /// <summary>Kills the node, and deletes its folder.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await _kill.CancelAsync();
+
+        // An earlier end of the node has failed the command already.
+        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Directory.Delete(_folder, recursive: true);
+        _lock.Dispose();
+        _kill.Dispose();
+    }
+
+    // With inherited settings, the node could join the cluster.
+    private void Isolate(ProcessStartInfo start)
+    {
+        start.WorkingDirectory = _folder;
+        start.RedirectStandardInput = true;
+        foreach (string name in start.Environment.Keys.ToArray())
+        {
+            if (name.StartsWith("Diststore", StringComparison.OrdinalIgnoreCase))
+            {
+                start.Environment.Remove(name);
+            }
+        }
+
+        start.Environment["Diststore__Security__Tokens"] = Token;
+        start.Environment["Diststore__Security__ClusterKey"] = RandomNumberGenerator.GetHexString(SecretLength);
+        start.Environment["DOTNET_EnableDiagnostics"] = "0"; // a killed process would leave sockets in /tmp
+    }
+
+    private async Task<string> ReadLogAsync(StreamReader log)
+    {
+        while (await log.ReadLineAsync() is { } line)
+        {
+            if (line.StartsWith("{\"url\":", StringComparison.Ordinal))
+            {
+                _readyLine.TrySetResult(line);
+            }
+        }
+
+        return "";
+    }
+}

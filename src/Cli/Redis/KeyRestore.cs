@@ -1,0 +1,222 @@
+using System.Text;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
+using Diststore.Client;
+using StackExchange.Redis;
+
+namespace Diststore.Cli.Redis;
+
+/// <summary>A cluster or a node, by both protocols. Only HTTP has media types, and only Redis writes collections.</summary>
+internal sealed record Connections(RedisClient Redis, DiststoreClient Http);
+
+/// <summary>
+/// Copies the keys that match a pattern from the node of a backup into a cluster that programs write to. Each key
+/// appears in one step. Unless <paramref name="replaces"/> is true, that step spares a key that exists.
+/// </summary>
+internal sealed class KeyRestore(
+    Connections backup,
+    Connections cluster,
+    bool replaces,
+    Terminal terminal,
+    CancellationToken cancellationToken
+)
+{
+    private const string TemporaryPrefix = "diststore-restore-";
+
+    // Limits the keys in flight to 128, because each string takes an HTTP connection.
+    private const int MinKeyBytes = 128 << 10;
+
+    /// <summary>Reports what a restore would change, and returns the number of these keys.</summary>
+    public async Task<long> PreviewAsync(string pattern)
+    {
+        backup.Redis.Pattern = pattern;
+        if (!await backup.Redis.HasKeysAsync())
+        {
+            throw new CommandFailedException(ExitCode.Negative, $"no key of the backup matches '{pattern}'");
+        }
+
+        var missing = new KeyFindings();
+        var changed = new KeyFindings();
+        await VisitAsync(backup.Redis, pattern, "comparing", async key =>
+        {
+            if (!await cluster.Redis.HasAsync(key))
+            {
+                missing.Add("the cluster lacks them", key);
+            }
+            else if (replaces)
+            {
+                changed.Add("the backup has them", key);
+            }
+        });
+        var surplus = new KeyFindings();
+        await VisitSurplusAsync(pattern, key =>
+        {
+            surplus.Add("the backup lacks them", key);
+            return Task.CompletedTask;
+        });
+        missing.Report(terminal, "would return");
+        changed.Report(terminal, "would be overwritten");
+        surplus.Report(terminal, "would be deleted");
+        return missing.Count + changed.Count + surplus.Count;
+    }
+
+    /// <summary>Restores the keys. It can be repeated after any failure.</summary>
+    public async Task<RestoreOutput> RunAsync(string pattern)
+    {
+        KeyName probe = NewTemporaryKey(database: 0);
+        await cluster.Redis.RepeatAsync(() => cluster.Redis.CallAsync(0, "SET", probe.Bytes, "", "EX", 60));
+        if (await cluster.Http.GetInfoAsync(probe.ToStored(), ReadOptions.Strong, cancellationToken) is null)
+        {
+            throw new UsageException("--to and --url name different clusters");
+        }
+
+        await DeleteTemporaryKeysAsync();
+        long deleted = 0;
+        await VisitSurplusAsync(pattern, async key =>
+        {
+            await UnlinkAsync(key);
+            Interlocked.Increment(ref deleted);
+        });
+        long restored = 0;
+        using var walk = new KeyWalk(backup.Redis, terminal, "restoring") { MinKeyBytes = MinKeyBytes };
+        await walk.VisitAsync(async key =>
+        {
+            bool isWanted = replaces || !await cluster.Redis.HasAsync(key.Name);
+            if (isWanted && await (key.Type == "string" ? CopyStringAsync(key) : CopyCollectionAsync(key, walk)))
+            {
+                Interlocked.Increment(ref restored);
+            }
+        });
+        return new RestoreOutput(restored, deleted);
+    }
+
+    /// <summary>Deletes the incomplete collections, also those of a killed restore.</summary>
+    public Task DeleteTemporaryKeysAsync() => VisitAsync(cluster.Redis, $"{TemporaryPrefix}*", "cleaning", UnlinkAsync);
+
+    // Each attempt has a key of its own, because commands of a broken connection can still arrive.
+    private static KeyName NewTemporaryKey(int database) =>
+        new(database, Encoding.ASCII.GetBytes($"{TemporaryPrefix}{Guid.NewGuid():N}"));
+
+    private static async Task<long> LengthAsync(RedisClient server, KeyHeader key)
+    {
+        string command = key.Type switch
+        {
+            "list" => "LLEN",
+            "hash" => "HLEN",
+            "set" => "SCARD",
+            "zset" => "ZCARD",
+            _ => "XLEN",
+        };
+        return (long)await server.CallAsync(key.Name.Database, command, key.Name.Bytes);
+    }
+
+    private async Task<bool> CopyStringAsync(KeyHeader key)
+    {
+        string name = key.Name.ToStored();
+        if (await backup.Http.GetAsync(name, ReadOptions.Strong, cancellationToken) is not { } entry)
+        {
+            return false; // it has just expired
+        }
+
+        if (entry.ContentType == MediaTypes.Bytes)
+        {
+            object[] until = key.ExpiresAt is { } time ? ["PXAT", time] : [];
+            object[] condition = replaces ? [] : ["NX"];
+            RedisResult reply = await cluster.Redis.CallAsync(
+                key.Name.Database,
+                "SET",
+                [key.Name.Bytes, entry.Value, .. until, .. condition]
+            );
+            return !reply.IsNull;
+        }
+
+        Expiry expiry = key.ExpiresAt is { } end
+            ? Expiry.At(DateTimeOffset.FromUnixTimeMilliseconds(end))
+            : Expiry.Never;
+        if (entry.Value.Length > ImportPipeline.PutThresholdBytes)
+        {
+            var options = new PutOptions
+            {
+                ContentType = entry.ContentType,
+                Expiry = expiry,
+                Condition = replaces ? null : WriteCondition.IfAbsent,
+            };
+            return (await cluster.Http.PutAsync(name, entry.Value, options, cancellationToken)).IsApplied;
+        }
+
+        // Unlike a put, a transaction keeps the exact text of a media type, even of an invalid one.
+        DiststoreTransaction put = new DiststoreTransaction().Put(name, entry.Value, entry.ContentType, expiry);
+        TransactionResult result = await cluster.Http.TransactAsync(
+            replaces ? put : put.IfAbsent(name),
+            options: null,
+            cancellationToken
+        );
+        return result.Status == TransactionStatus.Committed;
+    }
+
+    private async Task<bool> CopyCollectionAsync(KeyHeader key, KeyWalk walk)
+    {
+        long length = await LengthAsync(backup.Redis, key);
+        KeyHeader temporary = key with { Name = NewTemporaryKey(key.Name.Database), ExpiresAt = null };
+        var writer = new ValueWriter(cluster.Redis, temporary);
+        await foreach (ValuePart part in new ValueReader(backup.Redis, key, hasStreamCounters: true).ReadAsync())
+        {
+            await writer.WriteAsync(part);
+            walk.Advance(keys: 0, part.SizeBytes);
+        }
+
+        await writer.CompleteAsync();
+
+        // The key can expire or get a popped element back in the backup, and a program can delete the temporary key.
+        if (await LengthAsync(backup.Redis, key) != length || await LengthAsync(cluster.Redis, temporary) != length)
+        {
+            await UnlinkAsync(temporary.Name);
+            throw new CommandFailedException(ExitCode.Unavailable, $"{key.Name} has changed during each copy");
+        }
+
+        (int database, byte[] name) = temporary.Name;
+        if (key.ExpiresAt is { } time)
+        {
+            await cluster.Redis.CallAsync(database, "PEXPIREAT", name, time);
+        }
+
+        try
+        {
+            RedisResult reply = await cluster.Redis.CallAsync(
+                database,
+                replaces ? "RENAME" : "RENAMENX",
+                name,
+                key.Name.Bytes
+            );
+            return replaces || (bool)reply;
+        }
+        catch (ErrorReplyException error) when (error.IsKeyGone && key.ExpiresAt is not null)
+        {
+            return false; // it has just expired
+        }
+    }
+
+    // Visits the keys that --replace deletes.
+    private async Task VisitSurplusAsync(string pattern, Func<KeyName, Task> visit)
+    {
+        if (replaces)
+        {
+            await VisitAsync(cluster.Redis, pattern, "looking for newer keys", async key =>
+            {
+                if (!await backup.Redis.HasAsync(key))
+                {
+                    await visit(key);
+                }
+            });
+        }
+    }
+
+    private async Task VisitAsync(RedisClient server, string pattern, string activity, Func<KeyName, Task> visit)
+    {
+        server.Pattern = pattern;
+        using var walk = new KeyWalk(server, terminal, activity);
+        await walk.VisitNamesAsync(visit);
+    }
+
+    private Task UnlinkAsync(KeyName key) => cluster.Redis.CallAsync(key.Database, "UNLINK", key.Bytes);
+}
