@@ -88,7 +88,10 @@ internal sealed class BackupCommand : ClusterCommand
                 throw new UsageException("--verify cannot be combined with --keep or --overwrite");
             }
 
-            return await VerifyAsync(path, OutputOf(parsed), cancellationToken);
+            BackupReport content = await new Daemon(Terminal).VerifyAsync(path, cancellationToken);
+            bool isJson = OutputOf(parsed) == OutputKind.Json;
+            await Terminal.Text.WriteLineAsync(isJson ? content.Json : $"{path} is {content.Description}.");
+            return ExitCode.Success;
         }
 
         if (isFolder)
@@ -96,38 +99,32 @@ internal sealed class BackupCommand : ClusterCommand
             return await WriteToFolderAsync(client, path, parsed, cancellationToken);
         }
 
-        long bytes;
-        Stream? stream = await FileNames.OpenOutputAsync(Terminal, path, cancellationToken);
-        if (stream == Terminal.Output)
+        // OpenOutputAsync returns null for a regular or new file.
+        if (await FileNames.OpenOutputAsync(Terminal, path, cancellationToken) is not { } stream)
         {
-            if (Terminal.IsOutputTerminal)
-            {
-                throw new UsageException(
-                    "the bytes of a backup could control the terminal; redirect them, or name a file"
-                );
-            }
-
-            // Prints no summary, because the summary would become a part of the backup.
-            await DownloadAsync(client, stream, requireRoom: null, cancellationToken);
-            return ExitCode.Success;
-        }
-
-        if (stream is not null)
-        {
-            await using (stream)
-            {
-                bytes = await DownloadAsync(client, stream, requireRoom: null, cancellationToken);
-            }
-        }
-        else
-        {
-            // OpenOutputAsync returns null for a regular or new file.
             path = Path.GetFullPath(path);
-            bytes = await WriteFileAsync(client, path, folder: null, parsed, cancellationToken);
+            long bytes = await WriteFileAsync(client, path, folder: null, parsed, cancellationToken);
             await client.Cluster.ReportBackupStoredAsync(cancellationToken);
+            return await PrintAsync(parsed, new BackupOutput(path, bytes, Deleted: []));
         }
 
-        return await PrintAsync(parsed, new BackupOutput(path, bytes, Deleted: []));
+        bool isOutput = stream == Terminal.Output;
+        if (isOutput && Terminal.IsOutputTerminal)
+        {
+            throw new UsageException("the bytes of a backup could control the terminal; redirect them, or name a file");
+        }
+
+        await using (isOutput ? null : stream)
+        {
+            long bytes = await new BackupDownload(client, Terminal).RunAsync(
+                stream,
+                requireRoom: null,
+                cancellationToken
+            );
+
+            // On standard output, a summary would become a part of the backup.
+            return isOutput ? ExitCode.Success : await PrintAsync(parsed, new BackupOutput(path, bytes, Deleted: []));
+        }
     }
 
     private async Task<int> WriteToFolderAsync(
@@ -144,8 +141,8 @@ internal sealed class BackupCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        long bytes = await WriteFileAsync(client, folder.NewFile, folder, parsed, cancellationToken);
         ConfigurationResponse configuration = await client.Cluster.GetConfigurationAsync(cancellationToken);
+        long bytes = await WriteFileAsync(client, folder.NewFile, folder, parsed, cancellationToken);
         DurableFiles.Write(BackupFolder.ConfigurationOf(folder.NewFile), Encoding.UTF8.GetBytes(configuration.File));
         if (parsed.GetValue(_keep) is { } keep)
         {
@@ -195,7 +192,11 @@ internal sealed class BackupCommand : ClusterCommand
             requireRoom = count => reserve?.RequireRoom(count);
         }
 
-        long bytes = await DownloadAsync(client, target.Content, requireRoom, cancellationToken);
+        long bytes = await new BackupDownload(client, Terminal).RunAsync(
+            target.Content,
+            requireRoom,
+            cancellationToken
+        );
         target.Complete(overwrite);
         return bytes;
     }
@@ -204,25 +205,5 @@ internal sealed class BackupCommand : ClusterCommand
     {
         string deleted = backup.Deleted.Count > 0 ? $"; {backup.Deleted.Count} older deleted" : "";
         return PrintAsync(parsed, backup, backup.File, $"{backup.File}: {Bytes.Text(backup.Bytes)}{deleted}");
-    }
-
-    private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellationToken)
-    {
-        BackupReport content = await new Daemon(Terminal).VerifyAsync(file, cancellationToken);
-        await Terminal.Text.WriteLineAsync(
-            output == OutputKind.Json ? content.Json : $"{file} is {content.Description}."
-        );
-        return ExitCode.Success;
-    }
-
-    private async Task<long> DownloadAsync(
-        DiststoreClient client,
-        Stream to,
-        Action<long>? requireRoom,
-        CancellationToken cancellationToken
-    )
-    {
-        using var progress = new ProgressLine(Terminal);
-        return await new BackupDownload(client, progress.ReportBytes, requireRoom).RunAsync(to, cancellationToken);
     }
 }

@@ -158,14 +158,13 @@ internal sealed class ImportCommand : ClusterCommand
             sourceAddress,
             "source",
             Shared.RedisOptionsOf(parsed, sourceAddress.Host),
-            subscribes: follows,
-            cancellationToken
+            cancellationToken,
+            subscribes: follows
         );
         await using var target = await RedisClient.ConnectAsync(
             targetAddress,
             "target",
             Shared.RedisOptionsOf(parsed, targetAddress.Host),
-            subscribes: false,
             cancellationToken
         );
         source.Pattern = parsed.GetValue(_match) ?? "*";

@@ -21,7 +21,7 @@ internal sealed class RestoreCommand : CliCommand
 
     private readonly Option<string?> _match = new("--match")
     {
-        Description = "Bring back the missing keys that match this pattern of SCAN, while the cluster runs.",
+        Description = "Bring back the missing keys that match a pattern such as jobs:*, while the cluster runs.",
         HelpName = "PATTERN",
     };
 
@@ -75,14 +75,16 @@ internal sealed class RestoreCommand : CliCommand
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         string[] operation = OperationArguments(parsed);
-        if (parsed.GetValue(_match) is { } pattern && parsed.GetValue(_file) is { } file)
+        string? pattern = parsed.GetValue(_match);
+        string? file = parsed.GetValue(_file);
+        if (pattern is not null && file is not null && parsed.GetValue(_config) is null)
         {
             return await RestoreKeysAsync(file, pattern, parsed, cancellationToken);
         }
 
-        if (parsed.GetValue(_replace) || (parsed.GetValue(_match) ?? parsed.GetValue(_to)) is not null)
+        if (parsed.GetValue(_replace) || (pattern ?? parsed.GetValue(_to)) is not null)
         {
-            throw new UsageException("--replace and --to need --match, which needs FILE");
+            throw new UsageException("--replace and --to need --match, which needs FILE and takes no --config");
         }
 
         string[] arguments =
@@ -93,6 +95,11 @@ internal sealed class RestoreCommand : CliCommand
         var daemon = new Daemon(Terminal);
         if (!parsed.GetValue(_yes))
         {
+            if (file is not null)
+            {
+                Terminal.Report("without --match, this replaces all data of the cluster");
+            }
+
             string preview = await daemon.RunAsync([.. arguments, "--dry-run"], cancellationToken);
             await Terminal.Error.WriteLineAsync(preview);
             if (!await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellationToken))
@@ -114,7 +121,12 @@ internal sealed class RestoreCommand : CliCommand
     {
         ServerSettings? settings = SharedOptions.ReadSettings(Shared.FolderOf(parsed));
         RedisAddress address = FindRedisPort(parsed, settings);
-        await using RedisClient redis = await ConnectAsync(address, "cluster");
+        await using RedisClient redis = await RedisClient.ConnectAsync(
+            address,
+            "cluster",
+            Shared.RedisOptionsOf(parsed, address.Host),
+            cancellationToken
+        );
         using DiststoreClient http = Shared.CreateClient(parsed);
 
         await using var node = new TemporaryNode(Terminal);
@@ -128,15 +140,17 @@ internal sealed class RestoreCommand : CliCommand
             );
         }
 
-        Terminal.Report($"reading {file}");
+        Terminal.Report($"reading {file} for {redis.Name}");
         string cluster = parsed.GetValue(_fromCluster) ?? settings?.Text["Cluster:Id"] ?? "diststore";
         NodeAddresses started = await node.StartAsync(file, cluster, cancellationToken);
-        await using RedisClient backupRedis = await ConnectAsync(
-            RedisAddress.Parse($"redis://{node.Token}@{started.Redis}", "backup"),
-            "backup"
-        );
-        using var backupHttp = new DiststoreClient(
-            new DiststoreClientOptions { Addresses = { new Uri(started.Url) }, Token = node.Token }
+        var options = new DiststoreClientOptions { Addresses = { new Uri(started.Url) }, Token = node.Token };
+        using var backupHttp = new DiststoreClient(options);
+        RedisAddress backup = RedisAddress.Parse($"redis://{node.Token}@{started.Redis}", "backup");
+        await using RedisClient backupRedis = await RedisClient.ConnectAsync(
+            backup,
+            "backup",
+            options,
+            cancellationToken
         );
 
         var restore = new KeyRestore(
@@ -148,7 +162,8 @@ internal sealed class RestoreCommand : CliCommand
         );
         var counts = new RestoreOutput(Restored: 0, Deleted: 0);
         bool hasChanges = await restore.PreviewAsync(pattern) > 0;
-        if (hasChanges && !await ConfirmAsync())
+        bool asks = hasChanges && !parsed.GetValue(_yes);
+        if (asks && !await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellationToken))
         {
             return ExitCode.Negative;
         }
@@ -164,6 +179,8 @@ internal sealed class RestoreCommand : CliCommand
         }
         catch (Exception exception) when (exception is not UsageException && Failures.Of(exception) is { } failure)
         {
+            // A part of a collection could use up the quota. The first failure is the one to report.
+            await restore.DeleteTemporaryKeysAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw Failures.Incomplete(
                 failure,
                 "some keys may be back. To restore the rest, repeat the command",
@@ -173,18 +190,6 @@ internal sealed class RestoreCommand : CliCommand
 
         string table = $"{counts.Restored:N0} keys restored, {counts.Deleted:N0} deleted";
         return await PrintAsync(parsed, counts, $"{counts.Restored}\t{counts.Deleted}", table);
-
-        async Task<bool> ConfirmAsync() =>
-            parsed.GetValue(_yes) || await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellationToken);
-
-        Task<RedisClient> ConnectAsync(RedisAddress server, string role) =>
-            RedisClient.ConnectAsync(
-                server,
-                role,
-                Shared.RedisOptionsOf(parsed, server.Host),
-                subscribes: false,
-                cancellationToken
-            );
     }
 
     private RedisAddress FindRedisPort(ParseResult parsed, ServerSettings? settings)
@@ -220,6 +225,11 @@ internal sealed class RestoreCommand : CliCommand
         if (operations.Count(static isGiven => isGiven) != 1)
         {
             throw new UsageException("give exactly one of FILE, --empty and --source");
+        }
+
+        if (Directory.Exists(file))
+        {
+            throw FileNames.FolderError(file);
         }
 
         if (file is not null)

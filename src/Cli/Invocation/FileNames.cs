@@ -61,6 +61,8 @@ internal static class FileNames
         return content[..length];
     }
 
+    public static UsageException FolderError(string name) => new($"{name} is a folder; name a file in it");
+
     /// <summary>Returns the path by which a child process can open the file.</summary>
     public static string InputPath(string name) =>
         IsStandardStream(name, InputDescriptor) ? "/dev/stdin" : Path.GetFullPath(name);
@@ -147,8 +149,6 @@ internal static class FileNames
 
         FileStream Open() => new(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0);
     }
-
-    private static UsageException FolderError(string name) => new($"{name} is a folder; name a file in it");
 
     private static bool IsStandardStream(string name, int descriptor)
     {

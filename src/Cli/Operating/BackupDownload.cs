@@ -1,14 +1,12 @@
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Operating;
 
 /// <summary>Downloads a backup of a cluster.</summary>
-/// <param name="client">The cluster.</param>
-/// <param name="progress">Receives the number of bytes so far.</param>
-/// <param name="requireRoom">Throws unless the disk has room for that many further bytes.</param>
-internal sealed class BackupDownload(DiststoreClient client, Action<long> progress, Action<long>? requireRoom)
+internal sealed class BackupDownload(DiststoreClient client, Terminal terminal)
 {
     private const int BufferBytes = 256 * 1024;
 
@@ -16,11 +14,12 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
     private const int FsyncBytes = 8 << 20;
     private const string IncompleteMessage = "the backup is incomplete";
 
-    /// <summary>Writes the backup to a stream and returns its size.</summary>
+    /// <summary>Writes the backup and returns its size. Each write first passes <c>requireRoom</c>.</summary>
     /// <exception cref="CommandFailedException">The backup is incomplete, or has no room.</exception>
-    public async Task<long> RunAsync(Stream to, CancellationToken cancellationToken)
+    public async Task<long> RunAsync(Stream to, Action<long>? requireRoom, CancellationToken cancellationToken)
     {
         await using Stream from = await client.Cluster.OpenBackupAsync(cancellationToken);
+        using var progress = new ProgressLine(terminal);
         using var checksum = new BackupChecksum();
         byte[] buffer = new byte[BufferBytes];
         long totalBytes = 0;
@@ -37,7 +36,7 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
             checksum.Append(buffer.AsSpan(0, bytesRead));
             await to.WriteAsync(buffer.AsMemory(0, bytesRead), cancellationToken);
             totalBytes += bytesRead;
-            progress(totalBytes);
+            progress.ReportBytes(totalBytes);
             if (to is FileStream file && totalBytes - fsyncedBytes >= FsyncBytes)
             {
                 DurableFiles.Fsync(file.SafeFileHandle, file.Name);

@@ -33,15 +33,11 @@ internal sealed class BackupFolder(string path, DateTimeOffset now)
     public IDisposable Lock()
     {
         IDisposable locked = LockFile.Take(Path.Combine(_folder.FullName, "diststore.lock"));
-        foreach (FileInfo partial in _folder.GetFiles($"diststore-*.backup.*{AtomicFile.PartialEnding}"))
-        {
-            partial.Delete();
-        }
-
+        AtomicFile.DeleteIncomplete(Path.Combine(_folder.FullName, "diststore-*.backup"));
         return locked;
     }
 
-    /// <summary>Deletes the oldest backups until that many bytes fit. Deletes none if that cannot succeed.</summary>
+    /// <summary>Deletes the oldest backups until that many bytes fit. Deletes none if they can never fit.</summary>
     /// <exception cref="CommandFailedException">The bytes do not fit.</exception>
     public void MakeRoom(NodeReserve reserve, long bytes)
     {

@@ -31,11 +31,14 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
         return local is null ? null : new NodeReserve(data, target, ReservesKept * local.ReserveBytes);
     }
 
-    /// <summary>Returns the room that the node needs as a master (docs/guides/sizing.md), even if it is down.</summary>
+    /// <summary>
+    /// Returns the room that the node needs as a master (docs/guides/sizing.md), even if it is down. On another disk,
+    /// which can be that of the system, a tenth stays free.
+    /// </summary>
     public static NodeReserve ForMaster(ServerSettings? settings, DriveInfo target, long dataBytes) =>
         FindSharedDisk(settings, target) is { } data
             ? new NodeReserve(data, target, keptBytes: (4 * dataBytes) + (1 << 30))
-            : new NodeReserve(target, target, keptBytes: 0);
+            : new NodeReserve(target, target, keptBytes: target.TotalSize / 10);
 
     public bool HasRoom(long bytes) =>
         Math.Max(data.AvailableFreeSpace, target.AvailableFreeSpace) - bytes >= keptBytes;
@@ -45,14 +48,10 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
     {
         if (!HasRoom(bytes))
         {
-            string reason =
-                keptBytes > 0
-                    ? $"would leave less than {Bytes.Text(keptBytes)} free on the disk of this machine's node, "
-                        + "which needs that room as a master"
-                    : "does not fit on the disk";
             throw new CommandFailedException(
                 ExitCode.File,
-                $"no backup was made, because it {reason}. Back up to another disk, or delete other files"
+                $"no backup was made, because it would leave less than the {Bytes.Text(keptBytes)} free that this "
+                    + "machine needs. Back up to another disk, or delete other files"
             );
         }
     }

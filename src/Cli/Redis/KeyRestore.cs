@@ -26,32 +26,37 @@ internal sealed class KeyRestore(
     // Limits the keys in flight to 128, because each string takes an HTTP connection.
     private const int MinKeyBytes = 128 << 10;
 
+    private long _matchCount;
+
     /// <summary>Reports what a restore would change, and returns the number of these keys.</summary>
     public async Task<long> PreviewAsync(string pattern)
     {
-        backup.Redis.Pattern = pattern;
-        if (!await backup.Redis.HasKeysAsync())
-        {
-            throw new CommandFailedException(ExitCode.Negative, $"no key of the backup matches '{pattern}'");
-        }
-
         var missing = new KeyFindings();
         var changed = new KeyFindings();
         await VisitAsync(backup.Redis, pattern, "comparing", async key =>
         {
+            Interlocked.Increment(ref _matchCount);
             if (!await cluster.Redis.HasAsync(key))
             {
-                missing.Add("the cluster lacks them", key);
+                missing.Add("the cluster lacks the key", key);
             }
             else if (replaces)
             {
-                changed.Add("the backup has them", key);
+                changed.Add("the backup has the key", key);
             }
         });
+        if (_matchCount == 0)
+        {
+            throw new CommandFailedException(
+                ExitCode.Negative,
+                $"no key of the backup matches '{pattern}'. For a prefix, end the pattern with *"
+            );
+        }
+
         var surplus = new KeyFindings();
         await VisitSurplusAsync(pattern, key =>
         {
-            surplus.Add("the backup lacks them", key);
+            surplus.Add("the backup lacks the key", key);
             return Task.CompletedTask;
         });
         missing.Report(terminal, "would return");
@@ -63,6 +68,8 @@ internal sealed class KeyRestore(
     /// <summary>Restores the keys. It can be repeated after any failure.</summary>
     public async Task<RestoreOutput> RunAsync(string pattern)
     {
+        // This comes before any write, because these keys may have used up the quota.
+        await DeleteTemporaryKeysAsync();
         KeyName probe = NewTemporaryKey(database: 0);
         await cluster.Redis.RepeatAsync(() => cluster.Redis.CallAsync(0, "SET", probe.Bytes, "", "EX", 60));
         if (await cluster.Http.GetInfoAsync(probe.ToStored(), ReadOptions.Strong, cancellationToken) is null)
@@ -70,7 +77,6 @@ internal sealed class KeyRestore(
             throw new UsageException("--to and --url name different clusters");
         }
 
-        await DeleteTemporaryKeysAsync();
         long deleted = 0;
         await VisitSurplusAsync(pattern, async key =>
         {
@@ -78,9 +84,15 @@ internal sealed class KeyRestore(
             Interlocked.Increment(ref deleted);
         });
         long restored = 0;
-        using var walk = new KeyWalk(backup.Redis, terminal, "restoring") { MinKeyBytes = MinKeyBytes };
+        backup.Redis.Pattern = pattern;
+        using var walk = new KeyWalk(backup.Redis, terminal, "restoring")
+        {
+            MinKeyBytes = MinKeyBytes,
+            TotalKeys = _matchCount,
+        };
         await walk.VisitAsync(async key =>
         {
+            walk.Advance(keys: 0, key.Type == "string" ? key.SizeBytes : 0);
             bool isWanted = replaces || !await cluster.Redis.HasAsync(key.Name);
             if (isWanted && await (key.Type == "string" ? CopyStringAsync(key) : CopyCollectionAsync(key, walk)))
             {
@@ -91,7 +103,8 @@ internal sealed class KeyRestore(
     }
 
     /// <summary>Deletes the incomplete collections, also those of a killed restore.</summary>
-    public Task DeleteTemporaryKeysAsync() => VisitAsync(cluster.Redis, $"{TemporaryPrefix}*", "cleaning", UnlinkAsync);
+    public Task DeleteTemporaryKeysAsync() =>
+        VisitAsync(cluster.Redis, TemporaryPrefix + new string('?', 32), "cleaning", UnlinkAsync);
 
     // Each attempt has a key of its own, because commands of a broken connection can still arrive.
     private static KeyName NewTemporaryKey(int database) =>

@@ -34,6 +34,9 @@ internal sealed class KeyWalk(RedisClient server, Terminal terminal, string acti
     /// <summary>The least size that a key counts as. It limits the number of keys that are visited at once.</summary>
     public int MinKeyBytes { get; init; }
 
+    /// <summary>The number of keys that match, if the caller knows it.</summary>
+    public long? TotalKeys { get; init; }
+
     /// <summary>Visits the name of each key.</summary>
     public Task VisitNamesAsync(Func<KeyName, Task> visit) =>
         VisitPagesAsync(page => Task.WhenAll(page.Select(key => CountAsync(() => visit(key)))));
@@ -91,7 +94,7 @@ internal sealed class KeyWalk(RedisClient server, Terminal terminal, string acti
         if (Names is null)
         {
             SortedDictionary<int, long> counts = await server.CountKeysAsync();
-            _totalKeys = counts.Values.Sum();
+            _totalKeys = TotalKeys ?? counts.Values.Sum();
             pages = server.ScanAsync(counts.Keys, Type);
         }
         else

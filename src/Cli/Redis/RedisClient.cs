@@ -60,16 +60,16 @@ internal sealed class RedisClient : IAsyncDisposable
 
     /// <summary>Connects, and asks the server what it supports.</summary>
     /// <param name="address">The server.</param>
-    /// <param name="role">"source" or "target".</param>
+    /// <param name="role">Its name in messages, such as "source".</param>
     /// <param name="options">The timeout of a call, and the files for TLS.</param>
-    /// <param name="subscribes">True to open a second connection, for a subscription.</param>
     /// <param name="cancellationToken">Ends this call and all later ones.</param>
+    /// <param name="subscribes">True to open a second connection, for a subscription.</param>
     public static async Task<RedisClient> ConnectAsync(
         RedisAddress address,
         string role,
         DiststoreClientOptions options,
-        bool subscribes,
-        CancellationToken cancellationToken
+        CancellationToken cancellationToken,
+        bool subscribes = false
     )
     {
         string name = $"the {role} {address}";

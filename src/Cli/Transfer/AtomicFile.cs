@@ -29,7 +29,7 @@ internal sealed class AtomicFile : IAsyncDisposable
     /// <summary>The incomplete file.</summary>
     public FileStream Content { get; }
 
-    /// <summary>Deletes the incomplete files of a final name. No other process may be writing one.</summary>
+    /// <summary>Deletes the incomplete files of a final name or pattern. No process may be writing one.</summary>
     public static void DeleteIncomplete(string path)
     {
         var target = new FileInfo(FileNames.FollowLinks(path));

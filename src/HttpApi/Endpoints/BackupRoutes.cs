@@ -65,20 +65,15 @@ internal sealed class BackupRoutes(IClusterAdmin nodes, IClusterEvents events)
         ResponseWriter.SetSandboxHeaders(context.Response.Headers);
         context.Response.Headers.ContentDisposition = "attachment; filename=\"diststore.backup\"";
         NodeHeaders.Set(context.Response.Headers, start.Node);
-        while (await nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted) is { } part)
+
+        // An empty part ends the backup.
+        while (await nodes.ReadBackupAsync(start.Node, start.Value, context.RequestAborted) is { Bytes: not [] } part)
         {
-            byte[]? bytes = part.Bytes;
-            if (bytes is null)
+            if (part.Bytes is not { } bytes)
             {
                 // The backup has failed, but the status 200 may have been sent already. A broken connection tells the
                 // client that the backup is incomplete.
                 context.Abort();
-                return;
-            }
-
-            bool isEndOfBackup = bytes.Length == 0;
-            if (isEndOfBackup)
-            {
                 return;
             }
 

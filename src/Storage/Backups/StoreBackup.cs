@@ -130,12 +130,13 @@ internal sealed class StoreBackup(
 
         // The new store takes the digest from the backup's header, instead of computing a digest from the written
         // entries. So if the backup lacked entries, the next scrub notices that they are missing.
-        var storeId = Guid.NewGuid();
-        var timeline = Guid.NewGuid();
-        int extraEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
-        var clusterIdentity = Guid.NewGuid();
-        StoreState restored = state.Restored(timeline, options.TimeProvider.GetUtcNow(), extraEpochs, clusterIdentity);
-        state = builder.Finish(storeId, restored);
+        StoreState restored = state.Restored(
+            timeline: Guid.NewGuid(),
+            options.TimeProvider.GetUtcNow(),
+            extraEpochs: RandomNumberGenerator.GetInt32(int.MaxValue),
+            cluster: Guid.NewGuid()
+        );
+        state = builder.Finish(id: Guid.NewGuid(), restored);
         return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position, madeAt);
     }
 

@@ -76,7 +76,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         CliRun run = await BackUpAsync("", "--keep", "1", "--directory", settings.Path);
 
         Assert.Equal(ExitCode.File, run.Code);
-        Assert.Contains("needs that room as a master. Back up to another", run.Error, StringComparison.Ordinal);
+        Assert.Contains("that this machine needs. Back up to another", run.Error, StringComparison.Ordinal);
         Assert.Equal([Older], Files());
     }
 

@@ -109,7 +109,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
 
         foreach (string target in (string[])[memory.Path, memory["a.backup"], _folder["link"]])
         {
-            CliRun run = await CliRun.OfAsync(_server, "backup", target);
+            CliRun run = await CliRun.OfAsync(_server, "backup", target, "--token-file", _folder["token"]);
 
             Assert.Equal((2, ""), (run.Code, run.Output));
             Assert.Contains("is in memory", run.Error, StringComparison.Ordinal);

@@ -13,6 +13,7 @@ public sealed class KeyRestoreTests : IAsyncLifetime
 
     private readonly StringWriter _messages = new();
     private readonly List<IAsyncDisposable> _opened = [];
+    private readonly List<DiststoreClient> _clients = [];
     private Terminal _terminal = null!;
     private (int Port, Connections By) _backup;
     private (int Port, Connections By) _cluster;
@@ -26,8 +27,7 @@ public sealed class KeyRestoreTests : IAsyncLifetime
 
     public async Task DisposeAsync()
     {
-        _backup.By.Http.Dispose();
-        _cluster.By.Http.Dispose();
+        _clients.ForEach(static client => client.Dispose());
         foreach (IAsyncDisposable opened in _opened)
         {
             await opened.DisposeAsync();
@@ -139,7 +139,28 @@ public sealed class KeyRestoreTests : IAsyncLifetime
             Restore(replaces: true).PreviewAsync("jobs:*")
         );
 
-        Assert.Equal("no key of the backup matches 'jobs:*'", error.Message);
+        Assert.StartsWith("no key of the backup matches 'jobs:*'", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_remains_of_a_killed_restore_go_even_at_the_quota_and_a_similar_key_stays()
+    {
+        (int port, Connections full) = await StartAsync(quotaBytes: 10_000);
+        await SendAsync(_backup.Port, "SET a 1");
+        await SendAsync(
+            port,
+            "SET diststore-restore-notes 1",
+            $"RPUSH diststore-restore-{Guid.NewGuid():N} {new string('x', 9_900)}"
+        );
+        Assert.StartsWith(
+            "-OOM",
+            (await SendAsync(port, $"SET diststore-restore-{Guid.NewGuid():N} 1"))[0],
+            StringComparison.Ordinal
+        );
+
+        await new KeyRestore(_backup.By, full, replaces: false, _terminal, default).RunAsync("a");
+
+        Assert.Equal([":2"], await SendAsync(port, "EXISTS a diststore-restore-notes"));
     }
 
     [Fact]
@@ -189,13 +210,14 @@ public sealed class KeyRestoreTests : IAsyncLifetime
 
     private KeyRestore Restore(bool replaces = false) => new(_backup.By, _cluster.By, replaces, _terminal, default);
 
-    private async Task<(int, Connections)> StartAsync()
+    private async Task<(int, Connections)> StartAsync(long quotaBytes = 0)
     {
-        DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync();
+        DiststoreTestNode node = await DiststoreTestNode.StartWithRedisAsync(quotaBytes: quotaBytes);
         var options = new DiststoreClientOptions { Addresses = { node.Address } };
         var address = RedisAddress.Parse($"redis://127.0.0.1:{node.RedisPort}", "node");
-        RedisClient redis = await RedisClient.ConnectAsync(address, "node", options, subscribes: false, default);
+        RedisClient redis = await RedisClient.ConnectAsync(address, "node", options, default);
         _opened.AddRange(redis, node);
-        return (node.RedisPort, new Connections(redis, new DiststoreClient(options)));
+        _clients.Add(new DiststoreClient(options));
+        return (node.RedisPort, new Connections(redis, _clients[^1]));
     }
 }

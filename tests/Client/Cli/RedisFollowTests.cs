@@ -307,8 +307,8 @@ public sealed class RedisFollowTests(ITestOutputHelper output) : IAsyncLifetime,
             RedisAddress.Parse($"redis://127.0.0.1:{port}", "source"),
             "source",
             new DiststoreClientOptions { Timeout = Eventually.Timeout, AttemptTimeout = Eventually.Timeout },
-            subscribes: true,
-            CancellationToken.None
+            CancellationToken.None,
+            subscribes: true
         );
 
     private static Task WaitForInfoAsync(Wire server, string pattern) =>

@@ -17,7 +17,7 @@ public sealed class RestoreCommandTests : IDisposable
         string config = Path.Combine(_daemon.Folder, "settings.json");
         CliRun run = await _daemon.Around("yes").RunAsync(["restore", .. arguments, "--config", config]);
         Assert.Equal((0, "Done.\n"), (run.Code, run.Output));
-        Assert.StartsWith("This changes everything.\nType yes to continue:", run.Error, StringComparison.Ordinal);
+        Assert.Contains("This changes everything.\nType yes to continue:", run.Error, StringComparison.Ordinal);
         Assert.Equal([$"{operation} --config {config} --dry-run", $"{operation} --config {config}"], _daemon.Asked);
     }
 
@@ -39,7 +39,12 @@ public sealed class RestoreCommandTests : IDisposable
     {
         _daemon.Refuse();
         CliRun run = await _daemon.Around("yes").RunAsync("restore", "monday.backup");
-        Assert.Equal((5, "", "diststore: Nothing was changed: a node is running\n"), (run.Code, run.Output, run.Error));
+        Assert.Equal((5, ""), (run.Code, run.Output));
+        Assert.Equal(
+            "diststore: without --match, this replaces all data of the cluster\n"
+                + "diststore: Nothing was changed: a node is running\n",
+            run.Error
+        );
         Assert.Single(_daemon.Asked);
     }
 
@@ -61,6 +66,8 @@ public sealed class RestoreCommandTests : IDisposable
     [InlineData("--source", "a", "--empty")]
     [InlineData("--empty", "--match", "*")]
     [InlineData("monday.backup", "--replace")]
+    [InlineData("/")]
+    [InlineData("monday.backup", "--match", "*", "--to", "redis://a", "--config", "staging.json")]
     [InlineData("monday.backup", "--to", "redis://a")]
     public async Task One_operation_is_required(params string[] arguments)
     {

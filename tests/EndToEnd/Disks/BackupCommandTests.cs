@@ -135,10 +135,11 @@ public sealed partial class BackupCommandTests : IAsyncLifetime
         );
         Assert.True(code == 0, output);
 
-        // The disk gets two backups and the file of a killed run, and has no room for a fourth.
+        // Beside the tenth that stays free, the disk has room for 3.3 backups. One of them is that of a killed run.
         using LoopDisk disk = LoopDisk.Create(_folder["disk"]);
-        long ballastBytes =
-            new DriveInfo(disk.Path).AvailableFreeSpace - (33 * new FileInfo(_folder["a.backup"]).Length / 10);
+        var drive = new DriveInfo(disk.Path);
+        long roomBytes = (drive.TotalSize / 10) + (33 * new FileInfo(_folder["a.backup"]).Length / 10);
+        long ballastBytes = drive.AvailableFreeSpace - roomBytes;
         Programs.Run("fallocate", "-l", $"{ballastBytes}", Path.Combine(disk.Path, "ballast"));
         string first = Path.Combine(disk.Path, "diststore-20240101T000000Z.backup");
         string second = Path.Combine(disk.Path, "diststore-20240102T000000Z.backup");
