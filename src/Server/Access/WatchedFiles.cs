@@ -8,9 +8,8 @@ namespace Diststore.Server.Access;
 public sealed record SettingFile(string Setting, string Path);
 
 /// <summary>
-/// Small files whose changes take effect without a restart, while a <see cref="FileWatcher"/> runs. If the changed
-/// files are invalid, the previous content stays in use. If the host is restarted within the process, the new host uses
-/// the same instance of this class. Thread-safe.
+/// Small files whose changes take effect without a restart. If the changed files are invalid, the previous content
+/// stays in use. If the host is restarted within the process, the new host uses the same instance. Thread-safe.
 /// </summary>
 /// <param name="files">The files, which change together.</param>
 /// <param name="secret">The one of <paramref name="files"/> that other users must not read.</param>

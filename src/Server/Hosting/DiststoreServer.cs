@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Connections;
@@ -6,7 +5,6 @@ using Diststore.Server.Connections.Tls;
 using Diststore.Server.Limits;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -86,16 +84,9 @@ public static class DiststoreServer
         int handshakesPerSecond = ClientPorts.HandshakesPerCore * Environment.ProcessorCount;
         services.AddSingleton(provider => new HandshakeQueue(handshakesPerSecond, Time(provider)));
         services.AddSingleton<TlsRefusals>();
-        services.AddSingleton<FileWatcher>();
-
-        // The host configures Kestrel once, while it is built. So the files are watched before any port opens.
-        services.AddOptions<KestrelServerOptions>().Configure<FileWatcher, IMeterFactory>(Watch);
-
-        void Watch(KestrelServerOptions _, FileWatcher watcher, IMeterFactory meters)
-        {
-            watcher.Add(certificates);
-            certificates.Observe(meters, name);
-        }
+        services.AddHostedService(provider =>
+            ActivatorUtilities.CreateInstance<CertificateWatcher>(provider, certificates, name)
+        );
     }
 
     private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
