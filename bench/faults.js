@@ -2,6 +2,7 @@
 // Their times are microseconds since 1970.
 import { once } from 'node:events';
 import { openSync, readdirSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
+import { Agent, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import Redis from 'ioredis';
 
@@ -153,6 +154,43 @@ async function observe(rowPath) {
   writeFileSync(rowPath, [...cells, (longestPause / 1e6).toFixed(1)].join(' | '));
 }
 
+// Like observe, for a program that posts a form and reads the key back. It sends no Idempotency-Key.
+async function observeHttp(rowPath) {
+  const counts = { commands: 0, errors: 0 };
+  const sockets = new Set();
+  const agent = new Agent({ keepAlive: true });
+  const headers = { authorization: `Bearer ${process.env.PASSWORD}`, 'content-type': 'application/x-www-form-urlencoded' };
+  let longestPause = 0;
+  let isRunning = true;
+  process.on('SIGTERM', () => {
+    isRunning = false;
+  });
+
+  async function succeeds(method, path, body) {
+    const sent = request({ host: '127.0.0.1', port: 8080, agent, headers, method, path }).end(body);
+    const [response] = await once(sent, 'response');
+    sockets.add(response.socket);
+    await once(response.resume(), 'end');
+    return response.statusCode === 200;
+  }
+
+  let repliedAt = now();
+  while (isRunning) {
+    for (const call of [['POST', '/', `key=form&value=${counts.commands}`], ['GET', '/get/form']]) {
+      counts.commands++;
+      if (await succeeds(...call).catch(error => console.error(error.message))) {
+        longestPause = Math.max(longestPause, now() - repliedAt);
+        repliedAt = now();
+      } else {
+        counts.errors++;
+      }
+    }
+    await sleep(PAUSE_MILLISECONDS);
+  }
+  const cells = [...Object.values(counts), sockets.size - 1].map(count => count.toLocaleString('en-US'));
+  writeFileSync(rowPath, [...cells, '', (longestPause / 1e6).toFixed(1)].join(' | '));
+}
+
 function loadOperations(folder) {
   return readdirSync(folder)
     .flatMap(name => readFileSync(`${folder}/${name}`, 'utf8').split('\n'))
@@ -287,5 +325,5 @@ function draw(tablePath, faults, seed, chartPath) {
 }
 
 const [command, ...rest] = process.argv.slice(2);
-await { append, observe, check, draw }[command](...rest);
+await { append, observe, observeHttp, check, draw }[command](...rest);
 process.exit(0);

@@ -8,7 +8,8 @@
 # the system has recovered. A kill leaves the kernel's page cache, so it is no power failure.
 #
 # A fourth machine never fails. It has a gateway, or HAProxy before Valkey, and a program that knows only this address. The
-# program counts its errors, its closed connections and the messages that it misses.
+# program counts its errors, its closed connections and the messages that it misses. At the gateway, a second
+# program does the same with plain HTTP.
 #
 # Prints two tables in Markdown, and draws docs/images/faults.svg. The exit code is 1 if Diststore lost or doubled a write.
 # BENCH_HISTORY names a folder for the histories, in the format of Jepsen's list-append. Needs root. Installs Valkey
@@ -233,7 +234,10 @@ run() {
   mkdir "$work/$system"
   start_system
   start_one_address
-  if [[ $system == diststore ]]; then warm_up; fi
+  if [[ $system == diststore ]]; then
+    warm_up
+    start_on 4 http node "$work/faults.js" observeHttp "$work/http.seen"
+  fi
   start_on 4 clients node "$work/faults.js" observe "$work/$system.seen"
   for machine in 1 2 3; do
     start_on "$machine" clients node "$work/faults.js" append "$work/$system" "$sentinels" "$machine" "$system"
@@ -248,6 +252,11 @@ run() {
     within $max_recovery_seconds has_recovered
     sleep $calm_seconds
   done
+  if [[ $system == diststore ]]; then
+    kill -TERM "${pid_of[http-4]}"
+    wait "${pid_of[http-4]}"
+    stop http-4
+  fi
   for machine in 1 2 3 4; do kill -TERM "${pid_of[clients-$machine]}"; done
   for machine in 1 2 3 4; do
     wait "${pid_of[clients-$machine]}"
@@ -283,6 +292,7 @@ cat <<END
 | at one address | commands | errors | closed connections | missed messages | longest pause, s |
 | --- | --- | --- | --- | --- | --- |
 | Diststore, through a gateway | $(<"$work/diststore.seen") |
+| the same with plain HTTP | $(<"$work/http.seen") |
 | Valkey with Sentinel, through HAProxy | $(<"$work/valkey.seen") |
 END
 node "$work/faults.js" draw "$work/table.md" "$faults" "$seed" "$root/docs/images/faults.svg"

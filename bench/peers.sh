@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares Diststore with other servers at 1, 64 and 256 connections:
 #   - hits on a node and through the gateway, with a bare Kestrel endpoint and nginx' static files
-#   - strong reads at the primary and at other nodes, with linearizable reads of etcd
+#   - strong reads at the primary, another node and the gateway, with linearizable reads at the leader of etcd
 #   - durable PUTs at the primary, another node, the gateway and all nodes, with etcd (three members, JSON) and one Redis
 #     that syncs each write
 # Rounds alternate, so that other load on the machine affects all. Ratios are medians of the ratios of each round.
@@ -15,8 +15,9 @@ rounds=${1:-5} seconds=${2:-3} only=${3:-.}
 bytes=100 keys=2000 levels=(1 64 256)
 bare=http://127.0.0.1:$free_port nginx=http://127.0.0.2:$free_port aof_port=$((base + 8))
 disk=$(on_disk)
-need redis-server redis-benchmark:redis-tools curl wrk dotnet nginx:nginx-light etcd:etcd-server
-build src/Silo src/Gateway bench/Load bench/Bare
+need redis-server redis-benchmark:redis-tools curl jq wrk dotnet nginx:nginx-light etcd:etcd-server
+publish src/Silo src/Gateway
+build bench/Load bench/Bare
 load=(dotnet "$(program bench/Load Diststore.Load)")
 mkdir "$work/seen"
 
@@ -59,6 +60,10 @@ done
 until_cluster 1 '"secondary":"node-'
 primary=$(node_with primary) elsewhere=$(node_with cache)
 [[ -n $primary && -n $elsewhere ]] || { say "not a primary and a node without a role: $(cluster_of 1)"; exit 1; }
+for leader in "${members[@]}"; do
+  status=$(curl -fsS -d '{}' "$leader/v3/maintenance/status")
+  [[ $(jq '.header.member_id == .leader' <<<"$status") == false ]] || break
+done
 
 # --- Requests. Each thread of wrk has its own Lua state; there is one thread.
 cat >"$work/get.lua" <<'EOF'
@@ -104,7 +109,8 @@ on_aof() { # CONNECTIONS SECONDS: redis-benchmark takes a number of requests, so
 }
 join() { (IFS=,; echo "$*"); }
 
-contenders=(bare nginx node gateway strong-primary strong-elsewhere etcd-read put-primary put-elsewhere put-gateway put-dealt etcd-put redis-put)
+contenders=(bare nginx node gateway strong-primary strong-elsewhere strong-gateway etcd-read)
+contenders+=(put-primary put-elsewhere put-gateway put-dealt etcd-leader etcd-put redis-put)
 mapfile -t contenders < <(printf '%s\n' "${contenders[@]}" | grep -E "$only" || true)
 ((${#contenders[@]})) || { say "no contender matches $only"; exit 2; }
 measure() { # CONTENDER CONNECTIONS SECONDS
@@ -115,21 +121,32 @@ measure() { # CONTENDER CONNECTIONS SECONDS
     gateway) load_on get "$gateway" /v1/kv/key "$2" "$3" ;;
     strong-primary) load_on strong "$primary" /v1/kv/key "$2" "$3" ;;
     strong-elsewhere) load_on strong "$elsewhere" /v1/kv/key "$2" "$3" ;;
-    etcd-read) load_on etcd-get "${members[1]}" key "$2" "$3" ;;
+    strong-gateway) load_on strong "$gateway" /v1/kv/key "$2" "$3" ;;
+    etcd-read) load_on etcd-get "$leader" key "$2" "$3" ;;
     put-primary) load_on put "$primary" "$path" "$2" "$3" ;;
     put-elsewhere) load_on put "$elsewhere" "$path" "$2" "$3" ;;
     put-gateway) load_on put "$gateway" "$path" "$2" "$3" ;;
     put-dealt) deal v1 "$(join "${nodes[@]}")" "$2" "$3" ;;
+    etcd-leader) load_on etcd-put "$leader" "$path" "$2" "$3" ;;
     etcd-put) deal etcd "$(join "${members[@]}")" "$2" "$3" ;;
     redis-put) on_aof "$2" "$3" ;;
   esac
 }
 
 # --- Warm-up and measurement.
+say "warming up for $warm_up_seconds s"
+warming=()
+for url in "$gateway" "$primary"; do
+  load_on put "$url" "/v1/kv/warm-${#warming[@]}/" 8 $warm_up_seconds >/dev/null &
+  warming+=($!)
+  load_on strong "$url" /v1/kv/key 2 $warm_up_seconds >/dev/null &
+  warming+=($!)
+done
+wait "${warming[@]}"
 for name in "${contenders[@]}"; do
   say "warming up: $name"
   path=$(fresh_keys)
-  for level in 64 256; do measure "$name" $level 5 >/dev/null; done
+  measure "$name" 64 5 >/dev/null
 done
 
 for level in "${levels[@]}"; do
@@ -154,11 +171,13 @@ title() {
     gateway) echo "hit through the gateway" ;;
     strong-primary) echo "strong read at the primary" ;;
     strong-elsewhere) echo "strong read elsewhere" ;;
+    strong-gateway) echo "strong read through the gateway" ;;
     etcd-read) echo "etcd, linearizable read, JSON" ;;
     put-primary) echo "durable PUT at the primary" ;;
     put-elsewhere) echo "durable PUT elsewhere" ;;
     put-gateway) echo "durable PUT through the gateway" ;;
     put-dealt) echo "durable PUT, dealt out over three nodes" ;;
+    etcd-leader) echo "etcd, three members, PUT at the leader, JSON" ;;
     etcd-put) echo "etcd, three members, PUT dealt out, JSON" ;;
     redis-put) echo "Redis, \`appendfsync always\`, no replica, SET" ;;
   esac
