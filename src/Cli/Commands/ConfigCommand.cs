@@ -64,7 +64,7 @@ internal sealed class ConfigCommand : ConfigurationCommand
 
         if (parsed.GetValue(_yes))
         {
-            request = request with { AllowEviction = true, AllowRevocation = true };
+            request = request with { AllowEvictionOrWriteStop = true, AllowRevocation = true };
         }
 
         ConfigurationChangeResponse result = await ChangeAsync(parsed, request, cancellationToken);

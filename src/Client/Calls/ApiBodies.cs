@@ -134,7 +134,7 @@ internal sealed record ConfigurationRequest(
     string? Revoke = null,
     string? Apply = null,
     string? Keep = null,
-    bool AllowEviction = false,
+    bool AllowEvictionOrWriteStop = false,
     bool? AllowRevocation = null
 );
 

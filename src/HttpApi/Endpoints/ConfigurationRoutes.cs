@@ -88,7 +88,7 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
         };
         return change with
         {
-            AllowsEviction = body.AllowEviction,
+            AllowsEvictionOrWriteStop = body.AllowEvictionOrWriteStop,
             AllowsRevocation = body.AllowRevocation,
             RequestedBy = caller?.Name,
         };
@@ -143,7 +143,7 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
 
         public string? Keep { get; init; }
 
-        public bool AllowEviction { get; init; }
+        public bool AllowEvictionOrWriteStop { get; init; }
 
         public bool AllowRevocation { get; init; }
     }

@@ -73,7 +73,7 @@ internal sealed class ConfigurationChanger(
             "Masters:MinInSync=2 would stop all writes. Try again when 'diststore cluster' shows two masters in sync."
         );
 
-        if (!change.AllowsEviction)
+        if (!change.AllowsEvictionOrWriteStop)
         {
             CheckQuota(before, after, dataBytes);
         }

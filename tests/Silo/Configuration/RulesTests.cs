@@ -145,7 +145,7 @@ public sealed class RulesTests
     {
         ConfigurationChange change = Parse("Data:MaxBytes=20");
         Assert.Contains("add --yes", Check(Founded, change));
-        Assert.Equal(Allowed, Check(Founded, change with { AllowsEviction = true }));
+        Assert.Equal(Allowed, Check(Founded, change with { AllowsEvictionOrWriteStop = true }));
         Assert.Equal(Allowed, Check(Founded, Parse("Data:MaxBytes=20MiB")));
     }
 
@@ -157,7 +157,7 @@ public sealed class RulesTests
         ConfigurationChange file = FileWith("other") with { Kept = [Named("admin").Id] };
 
         Assert.Contains("for good: old (admin), shop (admin).", Check(restored, file));
-        Assert.Contains("add --yes", Check(restored, file with { AllowsEviction = true }));
+        Assert.Contains("add --yes", Check(restored, file with { AllowsEvictionOrWriteStop = true }));
         Assert.Equal(Allowed, Check(restored, file with { AllowsRevocation = true }));
     }
 

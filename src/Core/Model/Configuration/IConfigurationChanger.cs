@@ -31,7 +31,7 @@ public sealed record ConfigurationChange
 
     /// <summary>True if the operator has confirmed that the change may evict keys, or stop writes by a quota.</summary>
     [Id(4)]
-    public bool AllowsEviction { get; init; }
+    public bool AllowsEvictionOrWriteStop { get; init; }
 
     /// <summary>The name of the operator's token, for the event; null in an open cluster.</summary>
     [Id(5)]
