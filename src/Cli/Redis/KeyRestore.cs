@@ -6,7 +6,7 @@ using StackExchange.Redis;
 
 namespace Diststore.Cli.Redis;
 
-/// <summary>A cluster or a node, by both protocols. Only HTTP has media types, and only Redis writes collections.</summary>
+/// <summary>Both ports of a server. Only HTTP has media types, and only Redis writes collections.</summary>
 internal sealed record Connections(RedisClient Redis, DiststoreClient Http);
 
 /// <summary>
@@ -72,7 +72,7 @@ internal sealed class KeyRestore(
         await DeleteTemporaryKeysAsync();
         KeyName probe = NewTemporaryKey(database: 0);
         await cluster.Redis.RepeatAsync(() => cluster.Redis.CallAsync(0, "SET", probe.Bytes, "", "EX", 60));
-        if (await cluster.Http.GetInfoAsync(probe.ToStored(), ReadOptions.Strong, cancellationToken) is null)
+        if (await cluster.Http.DeleteAsync(probe.ToStored(), options: null, cancellationToken) is { IsApplied: false })
         {
             throw new UsageException("--to and --url name different clusters");
         }

@@ -293,7 +293,8 @@ internal static class OfflineOperations
             string warning = isClockBehind
                 ? " Warning: this machine's clock is behind the backup, so fencing tokens may go back."
                 : "";
-            return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}.{warning}";
+            return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}."
+                + warning;
         }
         catch (StoreOpenException exception)
         {

@@ -102,6 +102,14 @@ public sealed class KeyRestoreTests : IAsyncLifetime
         );
     }
 
+    [Fact]
+    public async Task A_replacement_of_all_keys_does_not_count_its_own()
+    {
+        await SendAsync(_backup.Port, "RPUSH a 1");
+
+        Assert.Equal(new RestoreOutput(1, 0), await Restore(replaces: true).RunAsync("*"));
+    }
+
     // Each key is written by a program as soon as the restore has begun, so the two race for it.
     [Fact]
     public async Task A_key_that_a_program_writes_meanwhile_keeps_its_value()

@@ -178,7 +178,9 @@ public sealed partial class BackupCommandTests : IAsyncLifetime
 
         Assert.Contains("HTTP/1.1 401 Unauthorized", answers);
         Assert.Contains(answers, static answer => answer.StartsWith("-NOAUTH", StringComparison.Ordinal));
-        Assert.All(answers, static answer => Assert.Matches("^(HTTP/1.1 4|-|\u0015|$)", answer)); // 0x15: an alert of TLS
+
+        // The byte 0x15 begins an alert of TLS.
+        Assert.All(answers, static answer => Assert.Matches("^(HTTP/1.1 4|-|\u0015|$)", answer));
     }
 
     private static async Task<string> ReadLineAsync(TcpClient client)
