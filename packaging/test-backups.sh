@@ -19,7 +19,7 @@ describe_jobs() {
 }
 
 start_object_storage() {
-  micromamba create -q -y -p "$work/s3" -c conda-forge seaweedfs rclone >"$work/conda.log" 2>&1
+  micromamba create -q -y -p "$work/s3" -c conda-forge seaweedfs=4.18 rclone=1.73.3 >"$work/conda.log" 2>&1
   mkdir "$work/s3/data"
   echo '{"identities": [{"name": "test", "credentials": [{"accessKey": "test", "secretKey": "secret"}], "actions": ["Admin"]}]}' >"$work/s3/users.json"
   nsenter --net="/run/netns/$id-hub" "$work/s3/bin/weed" server -dir="$work/s3/data" -ip="${address[hub]}" \
