@@ -115,7 +115,8 @@ async function observe(rowPath) {
       retryStrategy: () => RECONNECT_MILLISECONDS, maxRetriesPerRequest: 0, autoResendUnfulfilledCommands: false,
     }).on('error', error => console.error(error.message));
     client.on('ready', () => client.once('close', () => counts.closed++));
-    await once(client, 'ready');
+    // Not once(), which would throw at the first error. A new HAProxy still sends connections to the replicas.
+    await new Promise(resolve => client.once('ready', resolve));
     return client;
   }
 
