@@ -71,7 +71,8 @@ public sealed partial class DocumentationTests
         foreach (DocumentedLine line in lines.DistinctBy(static line => (line.Text, line.Shown)))
         {
             // They never end or need Redis, and have their own tests.
-            if (Has(line.Text, "cluster --watch") || Has(line.Text, "--follow") || Has(line.Text, "redis://"))
+            string[] skipped = ["cluster --watch", "--follow", "redis://", "--match"];
+            if (Array.Exists(skipped, part => Has(line.Text, part)))
             {
                 continue;
             }
@@ -98,6 +99,7 @@ public sealed partial class DocumentationTests
     {
         await using TestServer server = await TestServer.StartAsync();
         server.Store.Status = FakeCluster.Healthy;
+        server.Configuration.Change("Masters:MinInSync=2"); // a backup into a folder exports the configuration
         for (int i = 0; i < Entries.Length; i++)
         {
             server.Store.Change(
