@@ -45,7 +45,10 @@ internal sealed class BackupFolder(string path, DateTimeOffset now)
         {
             FileInfo[] deletable = ListDeletable(keptCount: 1);
             reserve.RequireRoom(bytes - deletable.Sum(static backup => backup.Length));
-            Array.ForEach([.. deletable.TakeLast(1)], Delete);
+            if (deletable is [.., var oldest])
+            {
+                Delete(oldest);
+            }
         }
     }
 

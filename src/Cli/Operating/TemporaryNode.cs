@@ -24,7 +24,7 @@ internal sealed class TemporaryNode : IAsyncDisposable
     private readonly TaskCompletionSource<string> _readyLine = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Task _running = Task.CompletedTask;
 
-    /// <summary>Creates an empty folder. In one like /var/tmp, another user could prepare links for root.</summary>
+    /// <summary>Creates an empty folder in the user's cache. In /var/tmp, another user could plant links.</summary>
     public TemporaryNode(Terminal terminal)
     {
         string home = Environment.GetFolderPath(Environment.SpecialFolder.UserProfile);
@@ -62,9 +62,10 @@ internal sealed class TemporaryNode : IAsyncDisposable
         ];
         await _daemon.RunAsync([.. arguments, "--restore", Path.GetFullPath(backup)], cancellationToken);
         _running = _daemon.RunAsync([.. arguments, "--http-port=0"], _kill.Token);
-        await await Task.WhenAny(_readyLine.Task, _running).WaitAsync(cancellationToken);
+        await Task.WhenAny(_readyLine.Task, _running).WaitAsync(cancellationToken);
         if (!_readyLine.Task.IsCompleted)
         {
+            await _running; // throws the node's own error, if it has failed
             throw new CommandFailedException(ExitCode.Unavailable, "the temporary node was stopped");
         }
 
@@ -87,7 +88,7 @@ internal sealed class TemporaryNode : IAsyncDisposable
     private void Isolate(ProcessStartInfo start)
     {
         start.WorkingDirectory = _folder;
-        start.RedirectStandardInput = true;
+        start.RedirectStandardInput = true; // for --exit-with-input: the pipe closes when this process ends
         foreach (string name in start.Environment.Keys.ToArray())
         {
             if (name.StartsWith("Diststore", StringComparison.OrdinalIgnoreCase))

@@ -10,9 +10,9 @@ internal sealed record ProblemResponse(string? Type = null, string? Detail = nul
 // Next is the key after which the count continues, or null on the last page.
 internal sealed record CountResponse(long Count, long Bytes, string? Next = null);
 
-// More is true if keys with the prefix may remain, so that the request must be repeated.
 internal sealed record DatabasesResponse(long SizeBytes);
 
+// More is true if keys with the prefix may remain, so that the request must be repeated.
 internal sealed record DeleteResponse(long Deleted, bool More = false);
 
 internal sealed record EventsResponse(ClusterEvent[] Events);
