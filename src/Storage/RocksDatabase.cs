@@ -265,6 +265,30 @@ internal sealed class RocksDatabase : IDisposable
     /// <summary>Makes the running <see cref="Compact"/> and all later ones return early. This is no failure.</summary>
     public void CancelCompactions() => Native.rocksdb_disable_manual_compaction(_db.Handle);
 
+    /// <summary>
+    /// Makes a write fail that waits for a flush on a full disk. RocksDB would not end it, even with room: the write
+    /// waits for RocksDB's recovery from the error, and that recovery waits for the write.
+    /// </summary>
+    /// <remarks>
+    /// RocksDB counts its errors since it was opened. So after a recovery, the next stall fails the store too, once.
+    /// </remarks>
+    public void EndStallAfterError()
+    {
+        Enter();
+        try
+        {
+            bool hasMetError = ReadProperty(ColumnFamily.Meta, "rocksdb.background-errors") > 0;
+            if (hasMetError && ReadProperty(ColumnFamily.Meta, "rocksdb.is-write-stopped") != 0)
+            {
+                Native.rocksdb_cancel_all_background_work(_db.Handle, wait: 0);
+            }
+        }
+        finally
+        {
+            Exit();
+        }
+    }
+
     /// <summary>Returns the size of a family's table files in bytes.</summary>
     public long TableBytes(ColumnFamily family) => ReadProperty(family, "rocksdb.live-sst-files-size");
 
@@ -308,7 +332,10 @@ internal sealed class RocksDatabase : IDisposable
         if (error != 0)
         {
             string reason = RocksDbException.TakeMessage(error);
-            throw Fail(operation, reason, IsCorruption(reason), RocksDbException.IsDiskFull(reason));
+
+            // This class cancels RocksDB's background work after a full disk. The errors that follow may not name it.
+            bool isCanceled = reason.StartsWith("Shutdown in progress", StringComparison.Ordinal);
+            throw Fail(operation, reason, IsCorruption(reason), isCanceled || RocksDbException.IsDiskFull(reason));
         }
     }
 

@@ -1,0 +1,95 @@
+using Diststore.Core.Model.Stores;
+using Diststore.Tests.Common;
+
+namespace Diststore.Storage.Tests.Writes;
+
+/// <summary>
+/// RocksDB stalls a write while its buffers wait for a flush. These tests force that by taking away its background
+/// threads. All stores of the process share those, so the tests run alone. A test disposes its store only if it
+/// passes, because disposing waits for the write.
+/// </summary>
+[Collection(nameof(WriteStallTests))]
+[CollectionDefinition(nameof(WriteStallTests), DisableParallelization = true)]
+public sealed class WriteStallTests : IDisposable
+{
+    private readonly TestFolder _folder = new();
+
+    public void Dispose()
+    {
+        ResumeFlushes();
+        _folder.Dispose();
+    }
+
+    [Fact]
+    public async Task A_stalled_write_goes_on_after_the_flush()
+    {
+        RocksStore store = _folder.Open();
+        Task writes = await StartStalledWritesAsync(store);
+
+        // Each reading of the free space also looks at the stall. The first one may have begun before it.
+        await UntilNextReadingAsync(store);
+        await UntilNextReadingAsync(store);
+        ResumeFlushes();
+
+        await writes.WaitAsync(Eventually.Timeout);
+        Assert.Null(store.Failure);
+        await store.DisposeAsync();
+    }
+
+    [SkippableFact]
+    public async Task A_stalled_write_fails_if_the_flush_meets_a_full_disk_and_no_acknowledged_write_is_lost()
+    {
+        Skip.IfNot(OperatingSystem.IsLinux(), "needs /dev/full");
+        RocksStore store = _folder.Open();
+        Task writes = await StartStalledWritesAsync(store);
+        string[] nextTables = [.. Enumerable.Range(1, 200).Select(number => PathOf($"{number:000000}.sst"))];
+        Array.ForEach(nextTables, static table => File.CreateSymbolicLink(table, "/dev/full"));
+
+        ResumeFlushes();
+
+        var failure = await Assert.ThrowsAsync<StoreFailedException>(() => writes.WaitAsync(Eventually.Timeout));
+        Assert.True(failure.IsDiskFull, failure.ToString());
+        Assert.NotNull(await store.ReadAsync("k000000"));
+        long acknowledged = store.State.Last.Sequence;
+        await store.DisposeAsync();
+
+        Array.ForEach(nextTables, File.Delete);
+        await using RocksStore again = _folder.Open();
+        Assert.InRange(again.State.Last.Sequence, acknowledged, long.MaxValue);
+        await again.WriteAsync(("after", "1"));
+    }
+
+    private static void ResumeFlushes() => SetBackgroundThreads(flushes: 1, RocksDbOptions.MaxCompactions);
+
+    private static void SetBackgroundThreads(int flushes, int compactions) =>
+        RocksDbSharp.Env.CreateDefaultEnv().SetHighPriorityBackgroundThreads(flushes).SetBackgroundThreads(compactions);
+
+    private async Task<Task> StartStalledWritesAsync(RocksStore store)
+    {
+        SetBackgroundThreads(flushes: 0, compactions: 0);
+        Task writes = store.FillAsync(count: 100, valueBytes: 1 << 20, perBatch: 4);
+        await Eventually.TrueAsync(() => ReadTextLog().Contains("Stopping writes", StringComparison.Ordinal));
+        Assert.False(writes.IsCompleted);
+        return writes;
+    }
+
+    private async Task UntilNextReadingAsync(RocksStore store)
+    {
+        long? before = store.RecentFreeBytes;
+        await Eventually.TrueAsync(() =>
+        {
+            File.AppendAllBytes(Path.Combine(_folder.Path, "ballast"), new byte[1 << 16]);
+            return store.RecentFreeBytes != before;
+        });
+    }
+
+    private string ReadTextLog()
+    {
+        using var reader = new StreamReader(
+            File.Open(PathOf("LOG"), FileMode.Open, FileAccess.Read, FileShare.ReadWrite)
+        );
+        return reader.ReadToEnd();
+    }
+
+    private string PathOf(string name) => Path.Combine(_folder.Options.Path, name);
+}
