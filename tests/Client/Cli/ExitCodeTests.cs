@@ -76,8 +76,9 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [SkippableFact]
     public async Task A_full_disk_is_6_and_an_export_leaves_nothing_there()
     {
-        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_SMALL_DISK");
-        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_SMALL_DISK names no small file system");
+        // Not the small disk, because a test of the store can fill that one at the same time.
+        string? disk = Environment.GetEnvironmentVariable("DISTSTORE_MEDIUM_DISK");
+        Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_MEDIUM_DISK names no file system that the test may fill");
         _server.Store.BackupParts = new([new byte[1_000_000]]);
         CliRun run = await Shell.RunAsync(
             _server,
