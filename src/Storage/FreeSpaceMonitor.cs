@@ -62,11 +62,10 @@ internal sealed class FreeSpaceMonitor
         }
     }
 
-    /// <summary>Reads the free space now, and rates it. Also ends a write that a full disk has stalled.</summary>
+    /// <summary>Reads the free space now, and rates it.</summary>
     /// <exception cref="ObjectDisposedException">The store is closing.</exception>
     public DiskSpace Measure()
     {
-        _rocksDb.EndStallAfterError(); // the writer thread cannot do this, because it is the one that waits
         bool followsFullDisk = HasMetFullDisk;
         long? freeBytes = DiskUsage.Read(_path)?.FreeBytes;
         DiskNeeds needs = freeBytes is null ? default : _rocksDb.Use(ReadNeeds);

@@ -274,18 +274,10 @@ internal sealed class RocksDatabase : IDisposable
     /// </remarks>
     public void EndStallAfterError()
     {
-        Enter();
-        try
+        bool hasMetError = ReadProperty(ColumnFamily.Meta, "rocksdb.background-errors") > 0;
+        if (hasMetError && ReadProperty(ColumnFamily.Meta, "rocksdb.is-write-stopped") != 0)
         {
-            bool hasMetError = ReadProperty(ColumnFamily.Meta, "rocksdb.background-errors") > 0;
-            if (hasMetError && ReadProperty(ColumnFamily.Meta, "rocksdb.is-write-stopped") != 0)
-            {
-                Native.rocksdb_cancel_all_background_work(_db.Handle, wait: 0);
-            }
-        }
-        finally
-        {
-            Exit();
+            Native.rocksdb_cancel_all_background_work(_db.Handle, wait: 0);
         }
     }
 
@@ -329,14 +321,25 @@ internal sealed class RocksDatabase : IDisposable
     /// </summary>
     public void Check(nint error, string operation)
     {
-        if (error != 0)
+        if (error == 0)
         {
-            string reason = RocksDbException.TakeMessage(error);
-
-            // This class cancels RocksDB's background work after a full disk. The errors that follow may not name it.
-            bool isCanceled = reason.StartsWith("Shutdown in progress", StringComparison.Ordinal);
-            throw Fail(operation, reason, IsCorruption(reason), isCanceled || RocksDbException.IsDiskFull(reason));
+            return;
         }
+
+        string reason = RocksDbException.TakeMessage(error);
+
+        // This class cancels RocksDB's background work only after a full disk. RocksDB calls that a shutdown.
+        if (reason.StartsWith("Shutdown in progress", StringComparison.Ordinal))
+        {
+            throw Fail(
+                operation,
+                "an earlier flush or compaction found the disk full",
+                isDamage: false,
+                isDiskFull: true
+            );
+        }
+
+        throw Fail(operation, reason, IsCorruption(reason), RocksDbException.IsDiskFull(reason));
     }
 
     /// <summary>Closes the database. Call this after <see cref="CloseAsync"/> has completed.</summary>

@@ -33,6 +33,8 @@ public sealed partial class RocksStore : IStore
     // complete one.
     private const int MaxScrubRestarts = 8;
 
+    private static readonly TimeSpan StallCheckPeriod = TimeSpan.FromSeconds(1);
+
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly RocksDatabase _rocksDb;
@@ -49,6 +51,8 @@ public sealed partial class RocksStore : IStore
     private readonly StorageInstruments _instruments;
     private readonly FreeSpaceMonitor _freeSpace;
     private readonly Quarantine _quarantine;
+    private readonly PeriodicTimer _stallTimer;
+    private readonly Task _stallChecks;
     private int _disposed;
 
     // The key in the tombstone index at which the next CollectTombstonesAsync continues. One caller at a time.
@@ -89,6 +93,8 @@ public sealed partial class RocksStore : IStore
         );
         _freeSpace = new FreeSpaceMonitor(_rocksDb, _committer, options);
         _compactor = new Compactor(_rocksDb, _compactionPolicy, _committer, _freeSpace, options);
+        _stallTimer = new PeriodicTimer(StallCheckPeriod, options.TimeProvider);
+        _stallChecks = Task.Run(CheckStallsAsync); // not on the caller's scheduler
         _instruments.Observe(() => State);
     }
 
@@ -514,6 +520,8 @@ public sealed partial class RocksStore : IStore
         // Joining threads here would block the caller's scheduler.
         await RunOnOwnThreadAsync(_compactor.Dispose);
         await RunOnOwnThreadAsync(_committer.Dispose);
+        _stallTimer.Dispose(); // only now, because both steps above can wait for a stalled write
+        await _stallChecks;
         await _rocksDb.CloseAsync();
         _snapshots.Dispose();
         _scrub?.Dispose();
@@ -530,6 +538,14 @@ public sealed partial class RocksStore : IStore
 
     private static Task RunOnOwnThreadAsync(Action action) =>
         Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    private async Task CheckStallsAsync()
+    {
+        while (await _stallTimer.WaitForNextTickAsync())
+        {
+            _rocksDb.EndStallAfterError();
+        }
+    }
 
     private ScrubResult? ScrubStep(bool restart)
     {

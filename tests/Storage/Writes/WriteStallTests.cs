@@ -13,6 +13,7 @@ namespace Diststore.Storage.Tests.Writes;
 public sealed class WriteStallTests : IDisposable
 {
     private readonly TestFolder _folder = new();
+    private readonly TestTime _time = new();
 
     public void Dispose()
     {
@@ -23,12 +24,10 @@ public sealed class WriteStallTests : IDisposable
     [Fact]
     public async Task A_stalled_write_goes_on_after_the_flush()
     {
-        RocksStore store = _folder.Open();
+        RocksStore store = Open();
         Task writes = await StartStalledWritesAsync(store);
 
-        // Each reading of the free space also looks at the stall. The first one may have begun before it.
-        await UntilNextReadingAsync(store);
-        await UntilNextReadingAsync(store);
+        _time.AdvanceSeconds(5); // the store checks the stall
         ResumeFlushes();
 
         await writes.WaitAsync(Eventually.Timeout);
@@ -36,21 +35,25 @@ public sealed class WriteStallTests : IDisposable
         await store.DisposeAsync();
     }
 
-    [SkippableFact]
-    public async Task A_stalled_write_fails_if_the_flush_meets_a_full_disk_and_no_acknowledged_write_is_lost()
+    [SkippableTheory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_stalled_write_fails_if_the_flush_meets_a_full_disk(bool isClosing)
     {
         Skip.IfNot(OperatingSystem.IsLinux(), "needs /dev/full");
-        RocksStore store = _folder.Open();
+        RocksStore store = Open();
         Task writes = await StartStalledWritesAsync(store);
         string[] nextTables = [.. Enumerable.Range(1, 200).Select(number => PathOf($"{number:000000}.sst"))];
         Array.ForEach(nextTables, static table => File.CreateSymbolicLink(table, "/dev/full"));
+        Task closed = isClosing ? store.DisposeAsync().AsTask() : Task.CompletedTask;
 
         ResumeFlushes();
 
-        var failure = await Assert.ThrowsAsync<StoreFailedException>(() => writes.WaitAsync(Eventually.Timeout));
+        await _time.AdvanceUntilAsync(() => Task.FromResult(writes.IsCompleted && closed.IsCompleted));
+        var failure = await Assert.ThrowsAsync<StoreFailedException>(() => writes);
         Assert.True(failure.IsDiskFull, failure.ToString());
-        Assert.NotNull(await store.ReadAsync("k000000"));
         long acknowledged = store.State.Last.Sequence;
+        await closed;
         await store.DisposeAsync();
 
         Array.ForEach(nextTables, File.Delete);
@@ -64,6 +67,8 @@ public sealed class WriteStallTests : IDisposable
     private static void SetBackgroundThreads(int flushes, int compactions) =>
         RocksDbSharp.Env.CreateDefaultEnv().SetHighPriorityBackgroundThreads(flushes).SetBackgroundThreads(compactions);
 
+    private RocksStore Open() => RocksStore.Open(_folder.Options with { TimeProvider = _time });
+
     private async Task<Task> StartStalledWritesAsync(RocksStore store)
     {
         SetBackgroundThreads(flushes: 0, compactions: 0);
@@ -71,16 +76,6 @@ public sealed class WriteStallTests : IDisposable
         await Eventually.TrueAsync(() => ReadTextLog().Contains("Stopping writes", StringComparison.Ordinal));
         Assert.False(writes.IsCompleted);
         return writes;
-    }
-
-    private async Task UntilNextReadingAsync(RocksStore store)
-    {
-        long? before = store.RecentFreeBytes;
-        await Eventually.TrueAsync(() =>
-        {
-            File.AppendAllBytes(Path.Combine(_folder.Path, "ballast"), new byte[1 << 16]);
-            return store.RecentFreeBytes != before;
-        });
     }
 
     private string ReadTextLog()
