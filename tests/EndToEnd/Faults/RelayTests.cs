@@ -45,7 +45,11 @@ public sealed class RelayTests
         await WaitForWritesAsync(cut.Http, cluster);
         await cut.WaitForLogAsync($"does not reach the primary {primary.Name}");
         await WaitForWritesAsync(gateway.Http, cluster);
-        Assert.Equal("ok\n", (await cut.Http.FetchAsync("/health/ready")).Text);
+
+        // The health follows with the next round of pings, and the writes can be faster than that.
+        await Eventually.TrueAsync("the node says that it is writable", async () =>
+            (await cut.Http.FetchAsync("/health/ready")).Text == "ok\n"
+        );
         Assert.Equal($"{WritesInARow}", (await HttpCalls.SteadyAsync(() => cut.Http.ReadStrongAsync("key"))).Text);
         Assert.Equal("[first]", await atNode.AskAsync("KEYS fir*"));
 
