@@ -152,8 +152,9 @@ public sealed class CompactorTests : IDisposable
             await UntilLoggedAsync(StartedEvent);
             await store.WriteAsync(("kept", "2"));
 
+            // The compactor stops its timer after it has canceled the compaction. The other timer checks for stalls.
             Task stopping = store.DisposeAsync().AsTask();
-            await Eventually.TrueAsync(() => !_time.HasTimer(TimeSpan.FromSeconds(1)));
+            await Eventually.TrueAsync(() => _time.CountTimers(TimeSpan.FromSeconds(1)) == 1);
             mayCompact.Set();
             await stopping;
 
