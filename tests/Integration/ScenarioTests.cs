@@ -156,10 +156,14 @@ public sealed class ScenarioTests(ITestOutputHelper output) : IAsyncLifetime
 
         await _nodes.TwoMastersAsync();
         await Eventually.TrueAsync(async () => await ReadMastersAsync() == ("node-2", "node-1"));
+
+        // A second request could reach a node that does not have the events yet.
+        string events = "";
         await Eventually.TrueAsync("the events of the election have spread", async () =>
-            (await GetAsync("/v1/events")).Contains("node-1 is the", StringComparison.Ordinal)
-        );
-        string events = await GetAsync("/v1/events");
+        {
+            events = await GetAsync("/v1/events");
+            return events.Contains("node-1 is the candidate", StringComparison.Ordinal);
+        });
         Assert.Matches(@"node-2 is the candidate with the most keys \(node-2: [45] keys.*?node-1: [23] keys", events);
         Assert.Matches(@"node-1 is the candidate with the most keys \(node-1: [23] keys", events);
     }

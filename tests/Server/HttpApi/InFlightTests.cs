@@ -295,23 +295,26 @@ public sealed class InFlightTests : IAsyncLifetime
         await Eventually.TrueAsync(() => time.TimersSet > 0, () => "nothing is waited for");
     }
 
+    // The number of tries is not limited, because the server may still be answering requests that it has buffered.
     private async Task<int> AskUntilServedAsync(int port, Action onRefused)
     {
-        for (int tries = 0; tries < 100; tries++)
+        int status = 0;
+        await Eventually.TrueAsync("a further connection is served", async () =>
         {
             try
             {
-                return await ReadStatusAsync(
+                status = await ReadStatusAsync(
                     await SendAsync("GET /health/live HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", port: port)
                 );
+                return true;
             }
             catch (Exception exception) when (exception is SocketException or IOException)
             {
                 onRefused();
+                return false;
             }
-        }
-
-        return 0;
+        });
+        return status;
     }
 
     private static async Task<int> ReadStatusAsync(Stream stream)
