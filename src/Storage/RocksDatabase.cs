@@ -266,8 +266,8 @@ internal sealed class RocksDatabase : IDisposable
     public void CancelCompactions() => Native.rocksdb_disable_manual_compaction(_db.Handle);
 
     /// <summary>
-    /// Makes a write fail that waits for a flush on a full disk. RocksDB would not end it, even with room: the write
-    /// waits for RocksDB's recovery from the error, and that recovery waits for the write.
+    /// Fails a stalled write if a flush or compaction has failed. After a full disk, such a write would hang even with
+    /// room: it waits for RocksDB's recovery from the error, and that recovery waits for the write.
     /// </summary>
     /// <remarks>
     /// RocksDB counts its errors since it was opened. So after a recovery, the next stall fails the store too, once.
@@ -328,7 +328,8 @@ internal sealed class RocksDatabase : IDisposable
 
         string reason = RocksDbException.TakeMessage(error);
 
-        // This class cancels RocksDB's background work only after a full disk. RocksDB calls that a shutdown.
+        // RocksDB says this once Fail or EndStallAfterError has canceled its background work. If an error other than a
+        // full disk has stopped RocksDB, a write gets that error instead.
         if (reason.StartsWith("Shutdown in progress", StringComparison.Ordinal))
         {
             throw Fail(

@@ -295,7 +295,7 @@ public sealed class InFlightTests : IAsyncLifetime
         await Eventually.TrueAsync(() => time.TimersSet > 0, () => "nothing is waited for");
     }
 
-    // The number of tries is not limited, because the server may still be answering requests that it has buffered.
+    // Tries until a deadline, not a number of times, because the server may still be answering buffered requests.
     private async Task<int> AskUntilServedAsync(int port, Action onRefused)
     {
         int status = 0;
