@@ -41,6 +41,7 @@ public class ClusterOperations
     }
 
     /// <summary>Moves the role of a master to another node.</summary>
+    /// <remarks>If the primary's successor still copies the data, the cluster waits up to 20 seconds for it.</remarks>
     /// <param name="node">The master's name, or null for the node that responds.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <exception cref="DiststoreRequestException">

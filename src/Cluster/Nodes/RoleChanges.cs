@@ -35,7 +35,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
 
     /// <summary>
     /// Gives up this node's role. A primary hands its role over to the secondary. A secondary or learner
-    /// stops being a master. Thread-safe.
+    /// stops being a master. While its successor syncs, a primary refuses with <see cref="RefusalCode.Busy"/>.
+    /// Thread-safe.
     /// </summary>
     public Task<RoleResult> StepDownAsync() => ServeAsync(GiveUpRoleAsync, CancellationToken.None);
 
@@ -87,6 +88,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         MasterView? view = roleManager.Views.Active;
         switch (roleManager.Role)
         {
+            case NodeRole.Primary when view is { OtherInSync: false, Other.Name: var learner }:
+                return RoleResult.Refused(RefusalCode.Busy, $"{learner} still copies the data; try again later");
             case NodeRole.Primary when view is { OtherInSync: false }:
                 string text = $"{Name} is the only in-sync master; no other node can take its role";
                 return RoleResult.Refused(RefusalCode.NotAllowed, text);

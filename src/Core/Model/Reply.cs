@@ -61,7 +61,7 @@ public enum RefusalCode
     /// </summary>
     NotPrimary = 1,
 
-    /// <summary>Too many such requests are in progress. Try again later.</summary>
+    /// <summary>Too many such requests are in progress, or a sync must end first. Try again later.</summary>
     Busy = 2,
 
     /// <summary>Some of the keys have expired, and the primary must delete them before it answers.</summary>

@@ -5,6 +5,7 @@ using Diststore.Core.Model.Views;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Access;
+using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
@@ -13,8 +14,11 @@ namespace Diststore.HttpApi.Endpoints;
 /// <c>POST /v1/cluster/step-down</c>, <c>/maintenance</c> and <c>/force-election</c>: change the roles of the masters.
 /// A successful response has the new state of the cluster.
 /// </summary>
-internal sealed class RoleRoutes(IClusterAdmin nodes, IClusterStats stats, IClusterEvents events)
+internal sealed class RoleRoutes(IClusterAdmin nodes, IClusterStats stats, IClusterEvents events, TimeProvider time)
 {
+    // The longest wait of a step-down for a successor that syncs. The command line and the dashboard wait for 30 s.
+    private static readonly TimeSpan MaxSyncWait = TimeSpan.FromSeconds(20);
+
     // The error for an invalid query parameter "for", the duration of the maintenance.
     private static readonly string InvalidDurationMessage =
         $"the parameter for takes 1 to {Maintenance.MaxDuration.TotalSeconds:F0} seconds, "
@@ -26,7 +30,7 @@ internal sealed class RoleRoutes(IClusterAdmin nodes, IClusterStats stats, IClus
         {
             return Problems.WriteBadRequestAsync(context, problem);
         }
-        ValueTask<RoleResult> change = nodes.StepDownAsync(node, context.RequestAborted);
+        ValueTask<RoleResult> change = StepDownAfterSyncAsync(node, context.RequestAborted);
         return RespondAsync(context, change, OperatorAction.StepDown, node);
     }
 
@@ -80,6 +84,22 @@ internal sealed class RoleRoutes(IClusterAdmin nodes, IClusterStats stats, IClus
         bool acceptsDataLoss = parameters[1] is "yes";
         ValueTask<RoleResult> change = nodes.ForceElectionAsync(node, acceptsDataLoss, context.RequestAborted);
         return RespondAsync(context, change, OperatorAction.ForceElection, node);
+    }
+
+    // The primary cannot wait itself: a call to it ends after 5 s, and it would not notice that the client has gone.
+    private async ValueTask<RoleResult> StepDownAfterSyncAsync(string? node, CancellationToken aborted)
+    {
+        long startedAt = time.GetTimestamp();
+        while (true)
+        {
+            RoleResult result = await nodes.StepDownAsync(node, aborted);
+            if (result.Refusal?.Code != RefusalCode.Busy || time.GetElapsedTime(startedAt) >= MaxSyncWait)
+            {
+                return result;
+            }
+
+            await Task.Delay(WaitTimes.RetryPause, time, aborted);
+        }
     }
 
     private async Task RespondAsync(

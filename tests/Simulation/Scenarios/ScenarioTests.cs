@@ -44,6 +44,24 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void A_primary_is_busy_while_its_successor_syncs_and_refuses_to_step_down_without_one()
+    {
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        _cluster.SetSlownessOfAllDisks(TimeSpan.FromMilliseconds(200));
+        Assert.True(Call(_cluster.Masters[1], static node => node.Admin.StepDownAsync(null)).IsDone);
+        Assert.Equal(NodeRole.Learner, View.RoleOf(View.Other!));
+        Assert.Equal(RefusalCode.Busy, StepDown().Refusal?.Code);
+
+        _cluster.RunFor(SettlingTime);
+        Kill(_cluster.Nodes.Except([_cluster.Masters[0]]));
+        _cluster.RunFor(3 * SettlingTime);
+        Assert.Equal(RefusalCode.NotAllowed, StepDown().Refusal?.Code);
+
+        RoleResult StepDown() => Call(_cluster.Masters[0], static node => node.Admin.StepDownAsync(null));
+    }
+
+    [Fact]
     public void If_both_masters_step_down_at_once_only_the_one_that_loses_its_role_succeeds()
     {
         Put("key", 1);

@@ -1,5 +1,7 @@
 using System.Net;
 using Diststore.Core.Model;
+using Diststore.Server.Calls;
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.HttpApi.Endpoints;
@@ -54,6 +56,29 @@ public sealed class RoleTests : IAsyncLifetime
             string expected = code == RefusalCode.UnknownNode ? "n2" : "not now";
             Assert.Contains(expected, await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         }
+
+        Assert.Equal(3, _server.Store.RoleWishes.Count);
+    }
+
+    [Theory]
+    [InlineData(true, HttpStatusCode.OK)]
+    [InlineData(false, HttpStatusCode.Conflict)]
+    public async Task A_step_down_waits_a_limited_time_for_a_master_that_syncs(bool syncEnds, HttpStatusCode status)
+    {
+        var time = new TestTime();
+        await using TestServer server = await TestServer.StartAsync(time: time);
+        server.Store.RoleAnswer = RoleResult.Refused(RefusalCode.Busy, "n2 still syncs");
+
+        Task<Answer> answer = server.SendAsync("POST", "/v1/cluster/step-down");
+        await Eventually.TrueAsync(() => time.HasTimer(WaitTimes.RetryPause) || answer.IsCompleted);
+        if (syncEnds)
+        {
+            server.Store.RoleAnswer = null;
+        }
+
+        await time.AdvanceUntilAsync(() => Task.FromResult(answer.IsCompleted));
+        Assert.Equal((int)status, (await answer).Status);
+        Assert.True(server.Store.RoleWishes.Count > 1);
     }
 
     [Theory]
