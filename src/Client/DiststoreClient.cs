@@ -454,8 +454,8 @@ public class DiststoreClient : IDisposable
     /// Acquires a lease like <see cref="AcquireLeaseAsync"/>, or returns null if the lease has another holder.
     /// </summary>
     /// <remarks>
-    /// This method does not wait. A takeover from a failed holder requires that this client has seen the lease
-    /// unchanged for a whole term. So a takeover needs two calls that are at least a term apart.
+    /// This method does not wait. It takes over from a failed holder 10 seconds after that holder's term, or as soon
+    /// as this client has seen the lease unchanged for a whole term.
     /// </remarks>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreException">The lease was not acquired, or the outcome is unknown.</exception>

@@ -166,13 +166,8 @@ public class DiststoreLease : IAsyncDisposable
         // The version is unknown until the write succeeds. If the write throws, the next attempt reads the version.
         _version = null;
         long sentAt = _time.GetTimestamp();
-        var options = new PutOptions
-        {
-            Condition = WriteCondition.IfVersion(version),
-            ContentType = MediaTypes.Json,
-            Timeout = _value.CallTimeout,
-        };
-        WriteResult result = await _client.PutAsync(Key, Value, options, Lost).ConfigureAwait(false);
+        WriteCondition isUnchanged = WriteCondition.IfVersion(version);
+        WriteResult result = await _value.WriteAsync(_client, isUnchanged, Lost).ConfigureAwait(false);
         if (!result.IsApplied)
         {
             // The key has an unexpected version. The next attempt reads the current version.

@@ -1,7 +1,7 @@
 namespace Diststore.Client;
 
 /// <summary>Measures how long this client has seen the lease of another holder unchanged. Thread-safe.</summary>
-/// <remarks>A takeover depends only on this measured time, and not on the clock of any other machine.</remarks>
+/// <remarks>Until the key expires, a takeover depends only on this measured time.</remarks>
 internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSightings.MaxKeys)
 {
     /// <summary>

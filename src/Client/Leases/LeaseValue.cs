@@ -15,6 +15,9 @@ internal sealed class LeaseValue
     private const int RandomBytes = 16;
     private const int MaxDeleteAttempts = 3;
 
+    // The key expires this long after the term. So the holder has stopped by then, even if the cluster's clock is fast.
+    private static readonly TimeSpan ExpiryMargin = TimeSpan.FromSeconds(10);
+
     public LeaseValue(string key, TimeSpan term)
     {
         Keys.Check(key);
@@ -70,6 +73,23 @@ internal sealed class LeaseValue
                 e
             );
         }
+    }
+
+    /// <summary>Writes this value to the key, and postpones the key's expiry.</summary>
+    public Task<WriteResult> WriteAsync(
+        DiststoreClient client,
+        WriteCondition condition,
+        CancellationToken cancellationToken
+    )
+    {
+        var options = new PutOptions
+        {
+            Condition = condition,
+            ContentType = MediaTypes.Json,
+            Expiry = Term + ExpiryMargin,
+            Timeout = CallTimeout,
+        };
+        return client.PutAsync(Key, Bytes, options, cancellationToken);
     }
 
     /// <summary>

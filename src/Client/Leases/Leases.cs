@@ -2,9 +2,10 @@ namespace Diststore.Client;
 
 /// <summary>Acquires leases. A <i>contender</i> is a caller that tries to acquire a lease. Thread-safe.</summary>
 /// <remarks>
-/// A contender takes over a lease only after the lease's key has kept one version for the holder's whole term, measured
+/// A contender takes over a lease after the lease's key has kept one version for the holder's whole term, measured
 /// by the contender's clock. The write of the takeover has that version as its condition. The holder counts the same
 /// term from an earlier moment, the sending of its last write, so the holder gives up the lease before the takeover.
+/// The key also expires some time after the term, for contenders that do not run long enough to measure a term.
 /// </remarks>
 internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff backoff)
 {
@@ -138,16 +139,10 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     )
     {
         long sentAt = time.GetTimestamp();
-        var options = new PutOptions
-        {
-            Condition = condition,
-            ContentType = MediaTypes.Json,
-            Timeout = value.CallTimeout,
-        };
         WriteResult result;
         try
         {
-            result = await client.PutAsync(value.Key, value.Bytes, options, cancellationToken).ConfigureAwait(false);
+            result = await value.WriteAsync(client, condition, cancellationToken).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {
