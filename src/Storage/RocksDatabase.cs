@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
-using System.Text;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Reads;
@@ -443,7 +443,7 @@ internal sealed class RocksDatabase : IDisposable
         {
             throw Fail(
                 "reading",
-                $"the row of key '{Encoding.UTF8.GetString(key)}' is too short ({e.Message})",
+                $"the row of key '{SystemKeys.NameOf(RowFormat.DecodeText(key))}' is too short ({e.Message})",
                 isDamage: true
             );
         }

@@ -7,6 +7,7 @@ namespace Diststore.Server.Access;
 /// <summary>
 /// Logs refused requests and administrative requests. If <paramref name="includesWrites"/> is true, also logs each
 /// written key. A line has the name of an access token's owner, but never the token itself or a stored value.
+/// Without <paramref name="includesWrites"/>, no line has a key, because the name of a key can be a secret.
 /// </summary>
 public sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
@@ -52,7 +53,8 @@ public sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILo
         }
         else if (_refusalLines.ShouldLog(address, out int suppressed))
         {
-            LogRefused(tokenName, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
+            string key = includesWrites && keys.Count > 0 ? keys[0] : None;
+            LogRefused(tokenName, address, method, route, key, outcome, suppressed);
         }
         else if (suppressed == 0)
         {

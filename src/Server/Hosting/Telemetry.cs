@@ -51,7 +51,14 @@ public static class Telemetry
             {
                 traces
                     .AddSource(RequestTrace.SourceName, "Microsoft.Orleans.Application")
-                    .AddAspNetCoreInstrumentation(static requests => requests.Filter = IsTraced);
+                    .AddAspNetCoreInstrumentation(static requests =>
+                    {
+                        requests.Filter = IsTraced;
+
+                        // The name of a key can be a secret, so a span keeps only the route. Null removes a tag.
+                        requests.EnrichWithHttpResponse = static (span, _) =>
+                            span.SetTag("url.path", null).SetTag("url.query", null);
+                    });
                 if (string.IsNullOrEmpty(Environment.GetEnvironmentVariable(SamplerVariable)))
                 {
                     traces.SetSampler(new ParentBasedSampler(new RequestSampler()));

@@ -257,12 +257,14 @@ public sealed partial class Quarantine(RocksStoreOptions options, IStore? openSt
                 return;
             }
 
-            string keyAsJson = JsonSerializer.Serialize(SystemKeys.NameOf(version.Key), QuarantineJson.Default.String);
-            file.WriteLine(keyAsJson);
+            // Only this file has the whole keys of users. The first few names also go to the log.
+            string name = SystemKeys.NameOf(version.Key);
+            string listed = SystemKeys.IsSystem(version.Key) ? name : version.Key;
+            file.WriteLine(JsonSerializer.Serialize(listed, QuarantineJson.Default.String));
             missingCount++;
             if (firstMissingKeys.Count < RepairAttempt.MaxNamed)
             {
-                firstMissingKeys.Add(keyAsJson);
+                firstMissingKeys.Add($"\"{name}\"");
             }
         }
 

@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using System.Runtime.InteropServices;
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
@@ -177,7 +176,7 @@ internal sealed class StoreWriter(
         {
             throw rocksDb.Fail(
                 "reading",
-                $"the change index names '{Encoding.UTF8.GetString(key)}', which has no entry",
+                $"the change index names '{SystemKeys.NameOf(RowFormat.DecodeText(key))}', which has no entry",
                 isDamage: true
             );
         }

@@ -20,6 +20,7 @@ internal sealed class TraceReceiver : IAsyncDisposable
     private readonly HttpListener _listener = new();
     private readonly ConcurrentQueue<Span> _spans = [];
     private readonly ConcurrentQueue<(string Process, string Message)> _logs = [];
+    private readonly ConcurrentQueue<string> _bodies = [];
     private readonly Task _serving;
 
     public TraceReceiver()
@@ -38,6 +39,9 @@ internal sealed class TraceReceiver : IAsyncDisposable
 
     /// <summary>All log messages that have arrived, with the node or gateway that sent them.</summary>
     public (string Process, string Message)[] Logs => [.. _logs];
+
+    /// <summary>Returns whether a text is anywhere in the traces, logs and metrics that have arrived.</summary>
+    public bool Contains(string text) => _bodies.Any(body => body.Contains(text, StringComparison.Ordinal));
 
     public async ValueTask DisposeAsync()
     {
@@ -65,6 +69,7 @@ internal sealed class TraceReceiver : IAsyncDisposable
     {
         using var body = new MemoryStream();
         await context.Request.InputStream.CopyToAsync(body);
+        _bodies.Enqueue(Text(body.ToArray()));
         if (context.Request.Url!.AbsolutePath == "/v1/traces")
         {
             Read(body.ToArray());

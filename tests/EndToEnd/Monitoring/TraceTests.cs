@@ -59,6 +59,13 @@ public sealed class TraceTests
         Span[] missing = await TraceAsync(HttpMethod.Get, "/v1/kv/missing", others[1], 404, "GET /v1/kv/{**key}");
         Assert.Equal(view.Primary, missing.Single(static span => span.Name == "ask primary").Node);
 
+        // The name of a key can be a secret.
+        await TraceAsync(HttpMethod.Put, "/v1/kv/session/SECRET", others[0], 201, "apply");
+        await TraceAsync(HttpMethod.Get, "/get/session/SECRET", others[1], 200, "GET /get/{**key}");
+        await TraceAsync(HttpMethod.Get, "/v1/kv?prefix=SECRET", others[1], 200, "GET /v1/kv");
+        await TraceAsync(HttpMethod.Get, "/v1/kv?SECRET", others[1], 400, "GET /v1/kv");
+        Assert.False(receiver.Contains("SECRET"));
+
         // The client's decision not to record holds at all nodes. The loops that the first requests started belong to
         // no trace.
         var quiet = ActivityTraceId.CreateRandom();

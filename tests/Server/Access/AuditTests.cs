@@ -105,6 +105,23 @@ public sealed class AuditTests
         );
     }
 
+    [Theory]
+    [InlineData("GET", "/v1/kv/session/SECRET", "token-bad", "")]
+    [InlineData("GET", "/get/SECRET", "token-two", "")]
+    [InlineData("GET", "/v1/kv?prefix=SECRET", "token-two", "")]
+    [InlineData("GET", "/v1/changes?key=SECRET", "token-two", "")]
+    [InlineData("POST", "/", "token-two", "key=SECRET&value=v")]
+    [InlineData("POST", "/v1/read", "token-two", """{"keys":["SECRET"]}""")]
+    public async Task A_refusal_names_no_key_by_default(string method, string target, string token, string body)
+    {
+        await using TestServer server = await StartAsync();
+        string type = target == "/" ? "Content-Type: application/x-www-form-urlencoded\r\n" : Json;
+
+        await SendAsync(server, method, target, token, body, type);
+
+        Assert.DoesNotContain("SECRET", Assert.Single(await LinesAsync(server, Refused, 1)));
+    }
+
     [Fact]
     public async Task Refused_requests_have_one_line_a_second()
     {

@@ -38,8 +38,8 @@ public sealed class ScrubTests : IDisposable
     [Theory]
     [InlineData("lost", "entries are missing, or earlier versions replace them")]
     [InlineData("earlier", "entries are missing, or earlier versions replace them")]
-    [InlineData("changed", "the entry of key 'k005000' is not the one that was written")]
-    [InlineData("changed-long", "the entry of key 'long' is not the one that was written")]
+    [InlineData("changed", "the entry of key '*' is not the one that was written")]
+    [InlineData("changed-long", "the entry of key '*' is not the one that was written")]
     [InlineData("lost-page", "entries are missing, or earlier versions replace them")]
     [InlineData("back", "entries are missing, or earlier versions replace them")]
     public async Task Rows_that_differ_from_what_was_written_are_found(string fault, string expected)
@@ -115,7 +115,7 @@ public sealed class ScrubTests : IDisposable
 
         await using RocksStore store = _folder.Open();
         StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(() => StoreContract.ScrubAsync(store));
-        Assert.Contains("the value of key 'long' is missing", e.Message, StringComparison.Ordinal);
+        Assert.Contains("the value of key '*' is missing", e.Message, StringComparison.Ordinal);
         Assert.NotNull(store.Failure);
     }
 

@@ -34,7 +34,7 @@ public sealed class ValueRowTests : IDisposable
         StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(async () =>
             await without.ReadAsync("a")
         );
-        Assert.Contains("the value of key 'a' is missing", e.Message, StringComparison.Ordinal);
+        Assert.Contains("the value of key '*' is missing", e.Message, StringComparison.Ordinal);
     }
 
     [Fact]

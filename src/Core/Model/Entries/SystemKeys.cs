@@ -142,7 +142,10 @@ public static class SystemKeys
         return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
     }
 
-    /// <summary>Formats a key for logs and error messages. A page is named with the id of its tree.</summary>
+    /// <summary>
+    /// Formats a key for logs and error messages. A page is named with the id of its tree. A user's key can be a
+    /// secret, so only a short first segment is shown, as in <c>session/*</c>.
+    /// </summary>
     public static string NameOf(string key)
     {
         if (IsPage(key))
@@ -151,7 +154,15 @@ public static class SystemKeys
             return $"(page {parts[^1]} of the collection with tree={parts[0]})";
         }
 
-        return IsSystem(key) ? $"(system key {key[1..]})" : key;
+        if (IsSystem(key))
+        {
+            return $"(system key {key[1..]})";
+        }
+
+        // A longer segment may be a secret in Base64, which has slashes.
+        const int MaxSegmentLength = 16;
+        int end = key.AsSpan().IndexOfAny('/', ':');
+        return end is > 0 and <= MaxSegmentLength ? $"{Uri.EscapeDataString(key[..end])}{key[end]}*" : "*";
     }
 
     private static bool HasPrefix(ReadOnlySpan<char> key, string prefix) =>
