@@ -133,8 +133,11 @@ internal sealed class SettingsFolder(string? path)
     public async Task ReplaceAdminTokenAsync(string? token)
     {
         // A node without Cluster:Join applies that file at each start, and would lose the other tokens in it.
-        if (ReadSettings() is not { Join: [] })
+        ServerSettings? settings = ReadSettings();
+        if (settings is not { Join: [] })
         {
+            // Otherwise the node's next start would revoke the former token, which other machines may still need.
+            DurableFiles.Delete(Path.Combine(settings?.Text["Data:Path"] ?? DataPath, "listed-tokens"));
             await ReplaceAsync(TokensPath, token is null ? null : $"admin admin {JoinFile.HashOf(token)}");
         }
 

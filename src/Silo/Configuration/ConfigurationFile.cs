@@ -19,6 +19,8 @@ internal sealed partial record ConfigurationFile(string Folder)
     /// <summary>The last copy that did not count, because it was not saved in the node's present cluster.</summary>
     public string SetAsidePath => Path.Combine(Folder, DataDirectory.SetAsideConfigurationName);
 
+    private string ListedTokensPath => Path.Combine(Folder, DataDirectory.ListedTokensName);
+
     /// <summary>Returns null if there is no file.</summary>
     /// <exception cref="ConfigurationException">The file is damaged, or cannot be read.</exception>
     public SavedConfiguration? Read()
@@ -62,13 +64,25 @@ internal sealed partial record ConfigurationFile(string Folder)
     /// <exception cref="ConfigurationException">The file cannot be written.</exception>
     public void SetAside(SavedConfiguration saved) => Write(SetAsidePath, saved);
 
+    /// <summary>Returns the ids that <see cref="SaveListedTokens"/> has saved last.</summary>
+    public string[] ReadListedTokens() => File.Exists(ListedTokensPath) ? File.ReadAllLines(ListedTokensPath) : [];
+
+    /// <summary>Replaces the ids of the <see cref="ListedTokens"/> atomically.</summary>
+    /// <exception cref="ConfigurationException">The file cannot be written.</exception>
+    public void SaveListedTokens(IEnumerable<string> ids) => Write(ListedTokensPath, string.Join('\n', ids));
+
     private void Write(string path, SavedConfiguration saved)
     {
         JsonNode json = JsonNode.Parse(saved.Configuration.ToJson())!;
         json[OriginMember] = JsonSerializer.SerializeToNode(saved.Origin, Json.Default.CopyOrigin);
+        Write(path, json.ToJsonString());
+    }
+
+    private void Write(string path, string text)
+    {
         try
         {
-            DurableFiles.WriteAtomically($"{FilePath}.new", path, Encoding.UTF8.GetBytes(json.ToJsonString()));
+            DurableFiles.WriteAtomically($"{FilePath}.new", path, Encoding.UTF8.GetBytes(text));
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

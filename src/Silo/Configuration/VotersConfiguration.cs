@@ -23,6 +23,7 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
     private readonly MetadataClient _metadata;
     private readonly Func<Task<FoundingOffer[]>> _askFounders;
     private readonly ConfigurationFile _file;
+    private readonly ListedTokens _listed;
     private readonly CopyOrigin _origin;
     private readonly Func<string> _ownAddress;
     private readonly EventRecorder _events;
@@ -33,6 +34,7 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
     private volatile SavedConfiguration? _saved; // the content of the file, as far as it is known
     private volatile SavedConfiguration? _foreign; // must be set aside before the file is replaced
     private volatile bool _isFetching;
+    private volatile bool _areListedSaved;
     private volatile string? _fetchProblem;
     private volatile string? _saveProblem;
 
@@ -55,6 +57,7 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         _metadata = metadata;
         _askFounders = askFounders;
         _file = settings.ConfigurationFile;
+        _listed = new ListedTokens(settings.Local.Tokens, _file);
         _origin = new CopyOrigin([.. settings.Voter.JoinAddresses]);
         _ownAddress = ownAddress;
         _events = events;
@@ -84,6 +87,12 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
             if (_saveProblem is { } notSaved)
             {
                 yield return notSaved.TrimEnd('.');
+            }
+
+            foreach (AccessToken token in _listed.RemovedIn(Current))
+            {
+                yield return $"the token {token} has left its own settings, but is still valid; "
+                    + "list it again, or run 'diststore token revoke' with another admin token";
             }
         }
     }
@@ -228,7 +237,15 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
         _isFetching = true;
         try
         {
-            await ChangeAsync(static configuration => configuration);
+            string[] changes = [];
+            await ChangeAsync(stored =>
+            {
+                bool isRestart = !Copy.FirstRead.IsCompleted && FindOwn(stored) is not null;
+                ClusterConfiguration next = isRestart ? _listed.RevokeRemoved(stored, LogProblem) : stored;
+                changes = ConfigurationRules.Describe(new(), stored, next);
+                return next;
+            });
+            Array.ForEach(changes, _events.ListedTokenChanged);
             return null;
         }
         catch (Exception exception)
@@ -253,6 +270,13 @@ internal sealed partial class VotersConfiguration : ConfigurationStore, IAsyncDi
             if (_foreign is { } foreign)
             {
                 SetAside(foreign);
+            }
+
+            // First. Otherwise, after a crash, the list from another cluster could stand beside a copy from this one.
+            if (current.Version != default && !_areListedSaved)
+            {
+                _listed.Save(current);
+                _areListedSaved = true;
             }
 
             if (current.Version != default && !IsSaved(current))

@@ -271,6 +271,18 @@ public sealed class SetupCommandTests : IDisposable
         Assert.Equal(settings.Replace($"\"{A}\"", $"\"{A},{B},{C}\""), Read("b", "diststore.json"));
     }
 
+    [SkippableFact]
+    public async Task A_replaced_admin_token_does_not_count_as_deleted_at_the_next_start()
+    {
+        await SucceedAsync("a", "", "init", A, B, C, "--address", A);
+        string listed = Path.Combine(Directory.CreateDirectory(PathOf("a", "data")).FullName, "listed-tokens");
+        await File.WriteAllTextAsync(listed, "11111111\n");
+
+        await new SettingsFolder(PathOf("a")).ReplaceAdminTokenAsync(JoinFile.NewSecret());
+
+        Assert.False(File.Exists(listed));
+    }
+
     [SkippableFact, Trait("Category", "long")]
     public async Task A_revoked_admin_token_is_reported_and_replaces_none_that_works()
     {

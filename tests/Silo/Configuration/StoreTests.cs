@@ -292,6 +292,80 @@ public sealed class StoreTests : IAsyncLifetime
         );
     }
 
+    [Theory]
+    [InlineData("Security:TokensFile")]
+    [InlineData("Security:Tokens")]
+    public async Task A_token_that_leaves_one_node_is_revoked_although_other_nodes_still_list_it(string source)
+    {
+        string both = source == "Security:Tokens" ? Both : FileOf("admin admin admin", "shop write old");
+        string one = source == "Security:Tokens" ? "Security:Tokens=admin" : FileOf("admin admin admin");
+        Process voter = await StartOneAsync(0, both, join: [0]);
+        await voter.ChangeAsync(Create("created"));
+        await StopAsync(await StartOneAsync(1, both, join: [0]));
+
+        Process edited = await StartOneAsync(1, one, join: [0]);
+        Assert.False(edited.Copy.Accepts("old"));
+        Assert.DoesNotContain(edited.Copy.Current.Tokens, static token => token.Id == Named("old").Id);
+        Assert.Contains("removed the token", Assert.Single(_events).Text);
+
+        await StopAsync(voter);
+        voter = await StartOneAsync(0, both, join: [0]);
+        Assert.Equal(HashesOf("admin", "created"), HashesOf(voter));
+        Assert.Empty(voter.Warnings);
+        Assert.Empty(edited.Warnings);
+    }
+
+    [Fact]
+    public async Task A_new_token_under_the_same_name_replaces_the_former_one_and_no_other()
+    {
+        await StopAsync(await StartOneAsync(0, FileOf("admin admin a1", "shop write s1", "web read w"), join: [0]));
+
+        Process node = await StartOneAsync(0, FileOf("admin admin a2", "shop write s2", "web read w"), join: [0]);
+
+        Assert.Equal(HashesOf("w", "a2", "s2"), HashesOf(node));
+        Assert.Empty(node.Warnings);
+    }
+
+    [Fact]
+    public async Task The_last_admin_token_stays_with_a_warning_until_there_is_another()
+    {
+        await StopAsync(await StartOneAsync(0, FileOf("admin admin a", "shop write s", "web read w"), join: [0]));
+        string own = FileOf("web read w");
+
+        Process node = await StartOneAsync(0, own, join: [0]);
+        Assert.Equal(HashesOf("a", "w"), HashesOf(node));
+        Assert.Contains("admin (admin)", Assert.Single(node.Warnings));
+
+        await node.ChangeAsync(Create("other"));
+        await StopAsync(node);
+        node = await StartOneAsync(0, own, join: [0]);
+        Assert.Equal(HashesOf("w", "other"), HashesOf(node));
+        Assert.Empty(node.Warnings);
+    }
+
+    [Fact]
+    public async Task A_node_revokes_nothing_that_it_never_listed_or_if_it_lists_no_token()
+    {
+        await StartOneAsync(0, Both, join: [0]);
+        foreach (string own in (string[])["Security:Tokens=admin", "Security:Tokens=admin", Both, Requires])
+        {
+            Process node = await StartOneAsync(1, own, join: [0]);
+            Assert.Equal(HashesOf("admin", "old"), HashesOf(node));
+            await StopAsync(node);
+        }
+    }
+
+    [Fact]
+    public async Task A_node_revokes_nothing_that_it_has_listed_in_another_cluster()
+    {
+        await StartOneAsync(0, Both, join: [0]);
+        await StopAsync(await StartOneAsync(1, Both, join: [1]));
+
+        await StopAsync(await StartOneAsync(1, "Security:Tokens=admin", join: [0]));
+
+        Assert.True((await StartOneAsync(1, "Security:Tokens=admin", join: [0])).Copy.Accepts("old"));
+    }
+
     [Fact]
     public async Task A_single_node_keeps_its_changes_and_applies_its_explicit_settings_at_each_start()
     {
@@ -368,6 +442,23 @@ public sealed class StoreTests : IAsyncLifetime
     }
 
     private static Dictionary<string, string> Quota(string size) => new() { ["Data:MaxBytes"] = size };
+
+    private static IEnumerable<string> HashesOf(params string[] secrets) =>
+        secrets.Select(static secret => Named(secret).Hash);
+
+    private static IEnumerable<string> HashesOf(Process node) =>
+        node.Copy.Current.Tokens.Select(static token => token.Hash);
+
+    // Writes a new file from the lines "NAME ROLE SECRET", and returns the setting that names it.
+    private string FileOf(params string[] lines)
+    {
+        string path = _folder[$"tokens-{Guid.NewGuid()}"];
+        File.WriteAllLines(
+            path,
+            lines.Select(static line => line.Split(' ')).Select(static f => TestConfiguration.Line(f[0], f[1], f[2]))
+        );
+        return $"Security:TokensFile={path}";
+    }
 
     private static async Task JoinAsync(Process node)
     {
@@ -456,6 +547,8 @@ public sealed class StoreTests : IAsyncLifetime
     private sealed record Process(SiloSettings Settings, Clustering Clustering)
     {
         public ConfigurationCopy Copy => Settings.Configuration;
+
+        public IEnumerable<string> Warnings => [.. Settings.CurrentWarnings, .. Clustering.Configuration.Warnings];
 
         public Task<ClusterConfiguration> ChangeAsync(ConfigurationChange change) =>
             Clustering.Configuration.ChangeAsync(stored => stored.Apply(change));

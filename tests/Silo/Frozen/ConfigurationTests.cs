@@ -51,6 +51,26 @@ public sealed class ConfigurationTests
         Assert.Equal(["55555555", "66666666"], file.Read()!.Configuration.Revoked);
     }
 
+    [Fact]
+    public void The_listed_tokens_are_read_and_written_alike()
+    {
+        const string FirstRelease = "0.4";
+        string[] ids = ["33333333", "44444444"];
+        if (FrozenFiles.IsRecording && FrozenFiles.Release.Equals(FirstRelease, StringComparison.Ordinal))
+        {
+            string folder = Directory.CreateDirectory(FrozenFiles.PathOf("listed-tokens")).FullName;
+            new ConfigurationFile(folder).SaveListedTokens(ids);
+        }
+
+        using TempDirectory copy = FrozenFiles.Copy("listed-tokens", FirstRelease);
+        string frozen = File.ReadAllText(copy["listed-tokens"]);
+        var file = new ConfigurationFile(copy.Path);
+        Assert.Equal(ids, file.ReadListedTokens());
+
+        file.SaveListedTokens(ids);
+        Assert.Equal(frozen, File.ReadAllText(copy["listed-tokens"]));
+    }
+
     internal static void AssertIsSample(ClusterConfiguration read)
     {
         Assert.Equal(Sample.Version, read.Version);

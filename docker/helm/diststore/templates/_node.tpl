@@ -20,7 +20,7 @@
   value: /etc/diststore/secrets/cluster-key
 - name: Diststore__Security__RequireTokens
   value: "true"
-# Counts only while the nodes found the cluster.
+# Founds the cluster. Later, a node that starts only revokes the tokens that have left this file.
 - name: Diststore__Security__TokensFile
   value: /etc/diststore/secrets/tokens
 # Most pod networks have no multicast.

@@ -131,6 +131,10 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public void ConfigurationChanged(string changes, string? token) =>
         Info(ConfigurationKind, $"The configuration has changed: {changes}", RequestedWith(token));
 
+    /// <summary>Records that the node has applied a change of the tokens in its own settings.</summary>
+    public void ListedTokenChanged(string change) =>
+        Info(ConfigurationKind, $"The configuration has changed: {change}", $"the settings of {node} have changed");
+
     /// <summary>Records that root has added an admin token. Each node that finds it uses the same event id.</summary>
     public void TokenRecovered(string id)
     {

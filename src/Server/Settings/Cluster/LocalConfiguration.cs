@@ -9,7 +9,7 @@ namespace Diststore.Server.Settings.Cluster;
 
 /// <summary>
 /// The tokens and the cluster-wide settings in the files of this process. They found a new cluster. Afterwards they
-/// count only for a process without <c>Cluster:Join</c>.
+/// count only for a process without <c>Cluster:Join</c>, except that a node revokes a token that has left them.
 /// </summary>
 internal static partial class LocalConfiguration
 {
@@ -59,7 +59,7 @@ internal static partial class LocalConfiguration
         if (unused.Length > 0)
         {
             yield return $"its own settings have tokens that the cluster lacks, such as {unused[0]}; "
-                + "remove them there, or run 'diststore config apply FILE' with a file of all tokens";
+                + "copy the lines of 'diststore config export' there, or run 'diststore config apply FILE' with all tokens";
         }
 
         if (Array.Find(current.Tokens, token => local.Revoked.Contains(token.Id)) is { } valid)

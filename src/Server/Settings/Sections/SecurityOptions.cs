@@ -39,12 +39,15 @@ public sealed class SecurityOptions
     [MinLength(1, ErrorMessage = "An empty list would leave the API open.")]
     public CommaList? Tokens { get; set; }
 
-    /// <summary>The first tokens of a new cluster. Later, change them with 'diststore token'.</summary>
+    /// <summary>
+    /// The first tokens of a new cluster. Later, add tokens with 'diststore token'. A node revokes a token whose line
+    /// was deleted when it starts again.
+    /// </summary>
     /// <value>a file with the lines 'NAME metrics|read|write|admin SHA256-OF-THE-TOKEN [KEY-PREFIX]'</value>
     public string? TokensFile { get; set; }
 
     /// <summary>
-    /// If true, the log has a line for each written key. Administrative and refused requests always have one.
+    /// If true, the log names each written key, and the keys of refused requests. The name of a key can be a secret.
     /// </summary>
     public bool AuditWrites { get; set; }
 }
