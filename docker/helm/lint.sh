@@ -35,6 +35,12 @@ for setting in $settings; do
 done
 [[ $(render --set restoring=true) != *'kind: Job'* ]] || fail "a restore would wait for a job that needs the nodes"
 
+# A restore keeps the volumes, which have the revocations. So each needs a pod that replaces its data.
+restoring=$(render --set restoring=true,replicas=5)
+for part in 'claimName: data-diststore-'{0..4} 'name: diststore-'{restore,empty-{1..4}}; do
+  [[ $restoring == *"$part"* ]] || fail "a restore lacks $part"
+done
+
 for wrong in replicas=2 replica=3 gateways.replicas=-1 gateways.replica=2 settings.Cluster:Join=other \
   settings.Security:{RequireTokens=false,PlainClients=Nowhere}; do
   [[ $(helm template diststore "$chart" --set "$wrong" 2>&1) == Error:*schema* ]] || fail "the schema allows $wrong"

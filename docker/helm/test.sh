@@ -17,7 +17,7 @@
 #   gateways     adds the gateways and the sidecar of the chart's README.md, and counts through them while the gateways
 #                restart, and while the primary's pod is deleted twice. No write may fail, be lost or count twice.
 #   tls          mounts a certificate, and uses the port for HTTPS of the nodes and of a gateway
-#   restore      makes a backup, deletes the nodes' volumes, and restores it, by the commands of the chart's README.md
+#   restore      makes a backup and restores it, by the commands of the chart's README.md
 set -euo pipefail
 here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 all_steps=(test forward configure primary upgrade secret drain scale all-pods gateways tls restore)
@@ -364,9 +364,8 @@ step_tls() {
 # Runs the commands of the chart's README.md that follow a heading, in this script's namespace.
 follow_guide() { # HEADING
   local commands
-  commands=$(sed -n "/^## $1\$/,/^\`\`\`\$/p" "$here/diststore/README.md" | grep -E '^(helm |kubectl |TOKENS=)')
-  commands=${commands//secret diststore/secret $nodes_secret}
-  commands=${commands//kubectl /k }
+  commands=$(sed -n "/^## $1\$/,/^\`\`\`\$/p" "$here/diststore/README.md" | grep -E '^(helm |kubectl |  xargs )')
+  commands=${commands//kubectl /kubectl --namespace $namespace }
   (cd "$here/../.." && eval "${commands//helm upgrade/helm --namespace $namespace upgrade}")
 }
 
@@ -376,7 +375,6 @@ step_restore() {
   k delete pod produce >/dev/null
   follow_guide 'Back up'
   cli put after-the-backup 1
-  follow_guide 'Save the tokens'
   FILE=$(k logs job/first-backup) follow_guide Restore
   healthy 3
   if cli get after-the-backup; then fail "the data was not replaced"; fi

@@ -64,7 +64,7 @@ backup:
   schedule: "0 3 * * *"
   keep: 7
 
-# Replaces the nodes with a pod for a restore. README.md has the steps.
+# Replaces the nodes with pods for a restore. README.md has the steps.
 restoring: false
 
 # Only this release's pods reach the ports between nodes. A sidecar needs the label that README.md shows.
