@@ -33,7 +33,7 @@ public sealed class DataDirectory : IDisposable
     /// <summary>The file with a configuration that the node has saved outside its present cluster.</summary>
     public const string SetAsideConfigurationName = "configuration.set-aside.json";
 
-    /// <summary>The file with the ids of the access tokens that the node's own settings had at its last start.</summary>
+    /// <summary>The file with the ids of the access tokens that the node's settings had at its last start.</summary>
     public const string ListedTokensName = "listed-tokens";
 
     private const string LockName = "diststore.lock";

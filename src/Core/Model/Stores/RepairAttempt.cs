@@ -5,7 +5,7 @@ namespace Diststore.Core.Model.Stores;
 /// <summary>The result of a repair.</summary>
 /// <param name="IsComplete">True if the new store has everything that the damaged one had.</param>
 /// <param name="Missing">The number of keys of which no node has the current version.</param>
-/// <param name="FirstMissing">The first few of these keys, as the log may show them: at most <see cref="MaxNamed"/>.</param>
+/// <param name="FirstMissing">At most <see cref="MaxNamed"/> of these keys, shortened for the log.</param>
 /// <param name="Asked">The nodes that were asked.</param>
 [GenerateSerializer, Immutable, Alias("diststore.repairattempt")]
 public sealed record RepairAttempt(

@@ -59,7 +59,7 @@ internal static partial class LocalConfiguration
         if (unused.Length > 0)
         {
             yield return $"its own settings have tokens that the cluster lacks, such as {unused[0]}; "
-                + "copy the lines of 'diststore config export' there, or run 'diststore config apply FILE' with all tokens";
+                + "copy those of 'diststore config export' there, or run 'diststore config apply FILE' with all tokens";
         }
 
         if (Array.Find(current.Tokens, token => local.Revoked.Contains(token.Id)) is { } valid)
