@@ -156,10 +156,9 @@ public sealed class StreamTests
             await client.AskAsync($"XADD s {i} f {large}");
         }
 
-        Assert.Equal("1-0 2-0 3-0 4-0", await IdsAsync("XREAD STREAMS s 0"));
         Assert.Equal("1-0 2-0 3-0 4-0", await IdsAsync("XREADGROUP GROUP g a COUNT 100 STREAMS s >"));
         Assert.Equal("5-0 6-0 7-0 8-0 9-0", await IdsAsync("XREADGROUP GROUP g a STREAMS s s > >"));
-        Assert.Equal("2-0 3-0 4-0 5-0", await IdsAsync("XREADGROUP GROUP g a STREAMS s 1"));
+        Assert.Equal("4-0 5-0 6-0 7-0 8-0 9-0", await IdsAsync("XREADGROUP GROUP g a STREAMS s 3"));
         Assert.Equal("5-0 1-0 2-0 3-0 4-0", await IdsAsync("XAUTOCLAIM s g b 0 -"));
         Assert.StartsWith(
             "-ERR the command was stopped",
@@ -169,6 +168,28 @@ public sealed class StreamTests
 
         async Task<string> IdsAsync(string command) =>
             string.Join(' ', Regex.Matches(await client.AskAsync(command), @"\d+-\d+").Select(static id => id.Value));
+    }
+
+    [Theory]
+    [InlineData("XREAD STREAMS s 0", 600, 10_000, 600)]
+    [InlineData("XREAD COUNT 500 STREAMS s 0", 600, 10_000, 500)]
+    [InlineData("XREAD BLOCK 0 STREAMS s 0", 17, 1 << 20, 17)] // a large command
+    [InlineData("XREADGROUP GROUP g a STREAMS s 0", 12_000, 1, 12_000)]
+    public async Task Only_a_read_of_new_entries_for_a_group_stops_early(string read, int entries, int bytes, int count)
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync(settings: static usual =>
+            usual with
+            {
+                LargeLimits = CommandLimits.Large(TimeSpan.FromMinutes(1), 128 << 20),
+            }
+        );
+        using Wire client = await server.ConnectAsync();
+        string value = new('x', bytes);
+        await client.SendAsync(Enumerable.Range(1, entries).Select(id => $"XADD s {id} f {value}"));
+        await client.AskAsync("XGROUP CREATE s g 0");
+        await client.SendAsync(Enumerable.Repeat("XREADGROUP GROUP g a STREAMS s >", 2));
+
+        Assert.Equal(count, Regex.Count(await client.AskAsync(read), @"\d+-0"));
     }
 
     [Fact, Trait("Category", "long")]

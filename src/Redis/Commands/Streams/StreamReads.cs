@@ -6,15 +6,16 @@ using Diststore.Redis.Types;
 namespace Diststore.Redis.Commands.Streams;
 
 /// <summary>
-/// XREAD and XREADGROUP. They return fewer entries than a client asks for if these would exceed the limits of a
-/// command. Otherwise a worker could fail at each attempt, and never reduce its backlog.
+/// XREAD and XREADGROUP. A read with the id <c>&gt;</c> returns fewer entries than a client asks for if these would
+/// exceed the limits of a command. Otherwise a worker could fail at each attempt, and never reduce its backlog. All
+/// other reads are complete, because a client may take a short reply for the end of the stream.
 /// </summary>
 internal sealed class StreamReads
 {
-    /// <summary>The most entries that a command delivers or tries to claim. Beyond it, one for each stream.</summary>
+    /// <summary>The most new entries that a command delivers, or tries to claim. Then one for each stream.</summary>
     public const int MaxDeliveries = 10_000;
 
-    /// <summary>The length of a reply beyond which each further stream returns only one entry, in bytes.</summary>
+    /// <summary>The length of a reply beyond which each further stream delivers one new entry, in bytes.</summary>
     public const int SoftMaxReplyBytes = 4 << 20;
 
     private readonly CommandContext _context;
@@ -188,16 +189,16 @@ internal sealed class StreamReads
         );
 
         byte[] consumer = _context[groupAt + 1];
-        int count = Math.Clamp(group.MaxDeliveriesTo(consumer) - _writtenRecords, 1, _count);
         bool isFound = true;
         group.TouchConsumer(consumer, _context.Now);
         if (idText == ">")
         {
-            isFound = WriteRecords(stream.Entries.After(group.LastId).Take(count), DeliverNew);
+            int count = Math.Clamp(group.MaxDeliveriesTo(consumer) - _writtenRecords, 1, _count);
+            isFound = WriteRecords(UntilReplyIsFull(stream.Entries.After(group.LastId).Take(count)), DeliverNew);
         }
         else
         {
-            WriteRecords([.. group.PendingOf(consumer).After(_context.IdAt(idAt)).Take(count)], DeliverAgain);
+            WriteRecords([.. group.PendingOf(consumer).After(_context.IdAt(idAt)).Take(_count)], DeliverAgain);
         }
 
         group.Save();
@@ -232,7 +233,7 @@ internal sealed class StreamReads
     // Returns whether there was a record.
     private bool WriteRecords(IEnumerable<StreamRecord> records, Action<StreamRecord> write)
     {
-        int count = (int)Reply.Records(UntilReplyIsFull(records), write);
+        int count = (int)Reply.Records(records, write);
         _writtenRecords += count;
         return count > 0;
     }
