@@ -144,7 +144,7 @@ tests:
         values: 20000x10 0x30
       - series: diststore_queue_length{type="list", key="queue:video"}
         values: 20000x40
-      - series: diststore_queue_length{type="zset", key="ranking"}
+      - series: diststore_queue_length{type="stream", key="events"}
         values: 90000x40
     alert_rule_test:
       - alertname: DiststoreQueueLong

@@ -6,7 +6,8 @@ namespace Diststore.HttpApi.Responses;
 
 /// <summary>
 /// Writes the longest queues in the text format of Prometheus
-/// (https://prometheus.io/docs/instrumenting/exposition_formats/).
+/// (https://prometheus.io/docs/instrumenting/exposition_formats/). It leaves sorted sets out, because the name of a rate
+/// limiter's sorted set often contains a secret, and the role <c>metrics</c> must not see that.
 /// </summary>
 internal static class QueueMetrics
 {
@@ -18,11 +19,13 @@ internal static class QueueMetrics
         AppendGauge(
             text,
             "diststore_queue_length",
-            "Elements of the longest lists, sorted sets and streams.",
-            queues.Select(static queue => new Sample(
-                $"{Label("key", queue.Key)},{Label("type", queue.Type)}",
-                queue.Length
-            ))
+            "Elements of the longest lists and streams.",
+            queues
+                .Where(static queue => queue.Type != "zset")
+                .Select(static queue => new Sample(
+                    $"{Label("key", queue.Key)},{Label("type", queue.Type)}",
+                    queue.Length
+                ))
         );
         AppendGauge(
             text,

@@ -115,8 +115,9 @@ public sealed class CollectionCommandTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task The_metrics_of_queues_have_the_lag_of_groups_and_escaped_names()
+    public async Task The_metrics_of_queues_have_the_lag_of_groups_and_escaped_names_but_no_sorted_sets()
     {
+        await _redis.SendAsync(Enumerable.Range(1, 40).Select(static n => $"ZADD ratelimit:secret {n} {n}"));
         await _redis.AskAsync("XGROUP CREATE a\\b mail 0 MKSTREAM");
         await _redis.SendAsync(Enumerable.Range(1, 51).Select(static id => $"XADD a\\b {id} f v"));
         await _redis.AskAsync("XDEL a\\b 20");

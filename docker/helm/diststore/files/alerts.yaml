@@ -39,7 +39,7 @@ groups:
           description: "Runbook: docs/runbooks/alerts.md#diststoreredisslow"
 
       - alert: DiststoreQueueLong
-        # Choose a limit that suits your queues. Sorted sets are left out, because they also hold finished jobs and rankings.
+        # Choose a limit that suits your queues.
         expr: |
           max by (cluster, key) (diststore_queue_length{type="list"} or diststore_stream_group_lag) > 10000
         for: 30m
