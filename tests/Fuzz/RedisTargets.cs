@@ -65,11 +65,12 @@ internal static class RedisTargets
             );
         }
 
+        byte[] marked = OperatorMarks.Insert(Encoding.Latin1.GetBytes(declared));
         using var lua = new Lua(openLibs: false);
         bool isValid = lua.LoadBuffer(input, "source", mode: "t") == LuaStatus.OK;
-        bool staysValid = lua.LoadBuffer(Encoding.Latin1.GetBytes(declared), "source", mode: "t") == LuaStatus.OK;
+        bool staysValid = lua.LoadBuffer(marked, "source", mode: "t") == LuaStatus.OK;
 
-        // The declaration is one more local variable, and one more level of nesting.
+        // The declaration is one more local variable. It and the marks add levels of nesting.
         bool isAtLimit = isValid && !staysValid && Regex.IsMatch(lua.ToString(-1), "too many|overflow");
         Assert.True(isValid == staysValid || isAtLimit, declared);
         return isValid;

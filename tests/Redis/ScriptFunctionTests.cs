@@ -22,7 +22,7 @@ public sealed class ScriptFunctionTests
     // Runs after the sandbox's files. Returns the names of a script's functions, with "=" before those of C.
     private const string Walk = """
         debug.sethook()
-        function declare_arg(source) return nil, source end
+        function translate(source) return nil, source end
         local names, seen = {}, {}
         local function walk(value, name)
           if type(value) == 'function' then
@@ -100,6 +100,16 @@ public sealed class ScriptFunctionTests
     [InlineData("rawget(_G, 'cjson') == cjson, rawget(_G, 'os'), rawget({7}, 1)", "true nil 7")]
     [InlineData("(function() for name, x in pairs(math) do if name == 'huge' then return x end end end)()", "inf")]
     [InlineData("(function(m) local t = setmetatable({}, m) m.__index = {a = 1} return t.a end)({})", "1")]
+    [InlineData(
+        "(function(m) local t = setmetatable({}, m) t.a = 1 m.__newindex, m.__tostring = {}, type t.b = 2 "
+            + "return t.a, t.b, m.__newindex.b, t end)({})",
+        "1 nil 2 table"
+    )]
+    [InlineData(
+        "(function(m) local t = setmetatable({}, m) local before = t == {} m.__eq = type "
+            + "return before, t == setmetatable({}, m) end)({})",
+        "false true"
+    )]
     [InlineData("('a b'):gfind('%a')(), math.frexp(0), math.frexp(2^-1074), math.frexp(-12)", "a 0 0.5 -0.75 4")]
     [InlineData("select('#', unpack({}, 1, 3 << 15)), select(299, unpack({[300] = 1}, 2, 301))", "98304 1 nil")]
     [InlineData("xpcall(function() error('a', 0) end, function(e) return e .. 'b' end)", "false ab")]
@@ -213,7 +223,7 @@ public sealed class ScriptFunctionTests
             end
             local function number()
               local kind = random(3)
-              if kind == 0 then return (random(3) - 1) * (1 << random(63)) + random(3) - 1 end
+              if kind == 0 then return ((random(3) - 1) << random(63)) + random(3) - 1 end
               return (random(2000001) - 1000000) * (kind == 1 and 2 ^ (random(140) - 70) or 0.001)
             end
             local function value(depth)

@@ -21,6 +21,7 @@ internal sealed class LuaSandbox
     public static readonly string[] Files =
     [
         "convert",
+        "operators",
         "patterns",
         "standard",
         "cjson",
@@ -47,7 +48,7 @@ internal sealed class LuaSandbox
         _lua.OpenLibs();
         Export("execute", Execute);
         Export("sha1hex", Digest);
-        Export("declare_arg", () => _lua.PushBytes(ImplicitArg.Declare(_lua.BytesAt(1))));
+        Export("translate", () => _lua.PushBytes(OperatorMarks.Insert(ImplicitArg.Declare(_lua.BytesAt(1)))));
         Export("encode_json", () => new JsonEncoder(_lua, _limits).Encode());
         Export("decode_json", new JsonDecoder(_lua, _limits).Decode);
         Export("pack_msgpack", () => new MessagePackCodec(_lua, _limits).Pack());

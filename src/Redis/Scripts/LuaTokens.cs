@@ -4,13 +4,16 @@ namespace Diststore.Redis.Scripts;
 
 /// <summary>
 /// Splits Lua's source into tokens (Lua 5.4 Reference Manual, section 3.1). A word, a string, a comment and up to three
-/// dots are one token each. Any other byte is a token of its own. An unfinished token ends with the source.
+/// dots are one token each, and so is a number up to the sign of its exponent. Any other byte is a token of its own. An
+/// unfinished token ends with the source.
 /// </summary>
 internal ref struct LuaTokens(ReadOnlySpan<byte> source)
 {
     private static readonly SearchValues<byte> WordBytes = SearchValues.Create(
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"u8
     );
+
+    private static readonly SearchValues<byte> NumberBytes = SearchValues.Create("0123456789abcdefABCDEFxXpP."u8);
 
     private readonly ReadOnlySpan<byte> _source = source;
 
@@ -42,6 +45,7 @@ internal ref struct LuaTokens(ReadOnlySpan<byte> source)
             [(byte)'"' or (byte)'\'', ..] => LengthOfQuoted(text),
             [(byte)'.', (byte)'.', (byte)'.', ..] => 3,
             [(byte)'.', (byte)'.', ..] => 2,
+            [>= (byte)'0' and <= (byte)'9', ..] => IndexOrLength(text, text.IndexOfAnyExcept(NumberBytes)),
             _ => Math.Max(1, IndexOrLength(text, text.IndexOfAnyExcept(WordBytes))),
         };
 

@@ -23,7 +23,9 @@ function convert.results_of(problem, ...)
 end
 
 function convert.normalize_number(number)
-  if number >= -MAX_EXACT_INTEGER and number <= MAX_EXACT_INTEGER then
+  if number == 0 then
+    return 1 / number < 0 and number or 0 -- only a float can be -0
+  elseif number >= -MAX_EXACT_INTEGER and number <= MAX_EXACT_INTEGER then
     return number // 1 == number and number // 1 | 0 or number
   end
   return number + 0.0

@@ -174,8 +174,7 @@ function globals.rawset(values, key, value)
 end
 
 local METAMETHODS = {
-  '__add', '__call', '__concat', '__div', '__eq', '__le', '__lt', '__mod', '__mul', '__newindex', '__pow', '__sub',
-  '__tostring', '__unm',
+  '__add', '__call', '__concat', '__div', '__le', '__lt', '__mod', '__mul', '__pow', '__sub', '__unm',
 }
 
 -- The table gets a copy with the metamethods of Lua 5.1. So it has no finalizer, and no weak keys, which can make one
@@ -188,7 +187,7 @@ function globals.setmetatable(values, metatable)
 
   local copy = { __metatable = rawget(metatable, '__metatable') or metatable, is_of_script = true }
 
-  -- A constructor often sets __index after it has called setmetatable.
+  -- A script can set a metamethod after it has called setmetatable. Without these four, it would not even get an error.
   function copy.__index(object, key)
     local method = rawget(metatable, '__index')
     if type(method) == 'function' then
@@ -197,12 +196,27 @@ function globals.setmetatable(values, metatable)
     return method and method[key]
   end
 
+  function copy.__newindex(object, key, value)
+    local method = rawget(metatable, '__newindex') or rawset
+    if type(method) == 'function' then
+      return method(object, key, value)
+    end
+    method[key] = value
+  end
+
+  function copy.__eq(left, right)
+    return (rawget(metatable, '__eq') or rawequal)(left, right)
+  end
+
+  function copy.__tostring(object)
+    local method = rawget(metatable, '__tostring')
+    return method and method(object) or string.format('table: %p', object)
+  end
+
   for _, name in ipairs(METAMETHODS) do
     local method = rawget(metatable, name)
     if type(method) == 'function' then
-      copy[name] = function(...) return method(...) end
-    elseif method and name == '__newindex' then
-      copy[name] = function(_, key, value) method[key] = value end
+      copy[name] = operators.without_marks(name, method)
     end
   end
   return debug.setmetatable(values, copy)
@@ -244,7 +258,7 @@ local function load_source(source, name)
     return nil, 'a script may have the word break at most ' .. MAX_BREAKS .. ' times'
   end
 
-  source = convert.results_of(declare_arg(source))
+  source = convert.results_of(translate(source))
   local at = 1
   local function read_piece()
     at = at + SOURCE_PIECE_BYTES
@@ -336,6 +350,7 @@ function clean_up()
     debug.setupvalue(running_script, 1, environment) -- the script may have assigned to _ENV
     running_script, globals.KEYS, globals.ARGV = nil, nil, nil
     cjson.reset()
+    operators.reset()
   end
 end
 

@@ -63,27 +63,8 @@ function strings.format(form, ...)
   end))
 end
 
--- Arithmetic on strings uses floats, so that it cannot wrap around.
-local OPERATORS = {
-  __add = function(a, b) return a + b end,
-  __sub = function(a, b) return a - b end,
-  __mul = function(a, b) return a * b end,
-  __div = function(a, b) return a / b end,
-  __mod = function(a, b) return a - a // b * b end,
-  __pow = function(a, b) return a ^ b end,
-  __unm = function(a) return -a end,
-}
-local string_metatable = { __index = strings, __metatable = false }
-for name, operate in pairs(OPERATORS) do
-  string_metatable[name] = function(left, right)
-    local a, b = convert.to_number(left), convert.to_number(right)
-    if not a or not b then
-      error('attempt to perform arithmetic on a ' .. type(a and right or left) .. ' value', 2)
-    end
-    return normalize_number(operate(a + 0.0, b + 0.0))
-  end
-end
-debug.setmetatable('', string_metatable)
+operators.string_metatable.__index = strings
+debug.setmetatable('', operators.string_metatable)
 
 -- Tables --------------------------------------------------------------------------------------------------------------
 
@@ -235,17 +216,19 @@ end
 
 local maths = { huge = math.huge, pi = math.pi }
 local UNARY = {
+  floor = function(x) return x // 1 end,
+  ceil = function(x) return -(-x // 1) end, -- it can be -0
   log10 = function(x) return math.log(x, 10) end,
   sinh = function(x) return (math.exp(x) - math.exp(-x)) / 2 end,
   cosh = function(x) return (math.exp(x) + math.exp(-x)) / 2 end,
   tanh = function(x) return 1 - 2 / (math.exp(2 * x) + 1) end,
 }
-for name in string.gmatch('abs acos asin atan ceil cos deg exp floor log rad sin sqrt tan', '%S+') do
+for name in string.gmatch('abs acos asin atan cos deg exp log rad sin sqrt tan', '%S+') do
   UNARY[name] = math[name]
 end
 for name, calculate in pairs(UNARY) do
   maths[name] = function(x)
-    return normalize_number(calculate(number(x) + 0.0))
+    return normalize_number(calculate(number(x) * 1.0))
   end
 end
 
@@ -253,12 +236,12 @@ local BINARY = {
   atan2 = math.atan,
   fmod = math.fmod,
   mod = math.fmod,
-  pow = OPERATORS.__pow,
+  pow = function(a, b) return a ^ b end,
   ldexp = function(mantissa, exponent) return mantissa * 2 ^ integer(exponent) end,
 }
 for name, calculate in pairs(BINARY) do
   maths[name] = function(a, b)
-    return normalize_number(calculate(number(a) + 0.0, number(b) + 0.0))
+    return normalize_number(calculate(number(a) * 1.0, number(b) * 1.0))
   end
 end
 
@@ -268,7 +251,7 @@ function maths.modf(x)
 end
 
 function maths.frexp(x)
-  local mantissa, exponent = number(x) + 0.0, 0
+  local mantissa, exponent = number(x) * 1.0, 0
   if mantissa ~= 0 and math.abs(mantissa) < math.huge then
     while math.abs(mantissa) >= 1 do
       mantissa, exponent = mantissa / 2, exponent + 1
