@@ -252,6 +252,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             foreach (string key in command.Keys)
             {
                 bool exists = keys.Find(key) is not null;
+                keys.QueriedKeys?.Add(key);
                 keys.Hits += exists ? 1 : 0;
                 keys.Misses += exists ? 0 : 1;
             }

@@ -195,6 +195,13 @@ internal sealed partial class KeyTracker(
             if (client is not null)
             {
                 EndRequest(client, pipeline, keys);
+
+                // Only the report names the keys that a script has read without declaring them.
+                bool hasScript = Array.Exists(pipeline, static command => command.Cost == CostClass.Script);
+                if (hasScript && !client.IsBroadcast && outcome.Result is { Report: null })
+                {
+                    InvalidateAllKeysOf([client]);
+                }
             }
 
             if (outcome.Result?.HasManyKeys == true && !pipeline[0].IsQuery)
@@ -275,13 +282,22 @@ internal sealed partial class KeyTracker(
             // A script or a transaction can read a key before it changes the key, and again afterwards.
             Command command = pipeline[ofCommand.Key];
             HashSet<string> readKeys = [.. KeysReadBy(client, command)];
-            ReportedKey[] reads = [.. ofCommand.Where(key => readKeys.Contains(key.Key))];
+            ReportedKey[] reads =
+            [
+                .. ofCommand.Where(key => readKeys.Contains(key.Key) || (key.IsReadByScript && !client.IsBroadcast)),
+            ];
             TrackReads(client, reads);
 
             // NOLOOP does not apply to the steps of a flush, as in Redis, or to an element that returns to its queue.
             bool isNoLoop = client.IsNoLoop && command is ClientCommand;
             OnOwnChanges(client, ofCommand.Where(static key => key.IsChanged), isNoLoop);
             TrackReads(client, reads);
+
+            // No change was held for an undeclared key, because the key was not tracked during the request.
+            IEnumerable<ReportedKey> missed = reads.Where(key =>
+                !readKeys.Contains(key.Key) && _known.MayHaveMissed(client, key)
+            );
+            Invalidate(client, [.. missed.Select(static key => key.Key)]);
         }
 
         Release(client);

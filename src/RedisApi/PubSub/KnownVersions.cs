@@ -1,3 +1,6 @@
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 
@@ -13,6 +16,9 @@ internal sealed class KnownVersions
     private const int MaxVersions = 1 << 15;
 
     private readonly Dictionary<(Tracking Client, string Key), LogPosition> _versions = [];
+
+    // The version of the last polled change, by the hash of its key. A collision costs a surplus invalidation.
+    private readonly LogPosition[] _lastChanges = new LogPosition[1 << 12];
 
     /// <summary>The timeline of the polls, and so of all versions.</summary>
     public Guid Timeline { get; private set; }
@@ -40,11 +46,28 @@ internal sealed class KnownVersions
     public bool KnewBeforeReply(Tracking client, string key, LogPosition version) =>
         version <= client.Request!.PolledBefore || Covers(client, new ChangedKey(key, version));
 
+    /// <summary>
+    /// Returns whether a poll during a client's request may have listed a change of a key that the reply lacks.
+    /// </summary>
+    public bool MayHaveMissed(Tracking client, ReportedKey read) =>
+        LastChangeOf(read.Key) > client.Request!.PolledBefore && LastChangeOf(read.Key) != read.Version;
+
     /// <summary>Moves on to the end of a page, and forgets the versions that are no longer needed.</summary>
     public void OnPolled(InvalidationPage page)
     {
         Timeline = page.Timeline;
         Polled = page.Through;
+        foreach (ChangedKey change in page.Changes)
+        {
+            ref LogPosition last = ref LastChangeOf(change.Key);
+            last = change.Version > last ? change.Version : last; // a node can list an old change again
+        }
+
+        if (page.RequiresReset)
+        {
+            Array.Fill(_lastChanges, Polled);
+        }
+
         foreach (((Tracking client, string key), LogPosition version) in _versions)
         {
             if (page.RequiresReset || version <= (client.Request?.PolledBefore ?? Polled))
@@ -53,4 +76,7 @@ internal sealed class KnownVersions
             }
         }
     }
+
+    private ref LogPosition LastChangeOf(string key) =>
+        ref _lastChanges[XxHash32.HashToUInt32(MemoryMarshal.AsBytes(key.AsSpan())) % _lastChanges.Length];
 }

@@ -5,7 +5,7 @@ namespace Diststore.Core.Model.Commands;
 /// <summary>The effect of a pipeline on its keys. A process needs it for <c>CLIENT TRACKING</c>.</summary>
 /// <param name="Timeline">The timeline of the versions.</param>
 /// <param name="Keys">
-/// For each command in order, the keys that it names or has changed. At most <see cref="Command.MaxKeys"/>.
+/// For each command in order, the keys that it names, has read or has changed. At most <see cref="Command.MaxKeys"/>.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.keyreport")]
 public sealed record KeyReport([property: Id(0)] Guid Timeline, [property: Id(1)] ReportedKey[] Keys);
@@ -19,11 +19,13 @@ public sealed record KeyReport([property: Id(0)] Guid Timeline, [property: Id(1)
 /// The key's version before the pipeline. Null if another pipeline of the batch has changed the key, or if the key has
 /// expired in the batch. <paramref name="Version"/> then includes a change that the client may not know.
 /// </param>
+/// <param name="IsReadByScript">True if a script has read the key, whether or not it declares it.</param>
 [GenerateSerializer, Immutable, Alias("diststore.reportedkey")]
 public readonly record struct ReportedKey(
     [property: Id(0)] int CommandIndex,
     [property: Id(1)] string Key,
     [property: Id(2)] bool IsChanged,
     [property: Id(3)] LogPosition Version,
-    [property: Id(4)] LogPosition? Previous
+    [property: Id(4)] LogPosition? Previous,
+    [property: Id(5)] bool IsReadByScript = false
 );

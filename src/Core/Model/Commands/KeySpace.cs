@@ -163,6 +163,9 @@ public sealed class KeySpace
     /// <summary>Receives each key that is changed, except for system keys; null to collect none.</summary>
     internal HashSet<string>? ChangedKeys { get; set; }
 
+    /// <summary>Receives the keys of each command that cannot write; null to collect none.</summary>
+    internal HashSet<string>? QueriedKeys { get; set; }
+
     /// <summary>Returns the entry of a key without its value; null if the key does not exist.</summary>
     public EntryHeader? Find(string key)
     {

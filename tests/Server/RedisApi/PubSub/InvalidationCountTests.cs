@@ -15,6 +15,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
 {
     private const string OfK = ">[invalidate [k]]";
     private const string Read = "EVAL return(redis.call('get',KEYS[1])) 1 k";
+    private const string UndeclaredRead = "EVAL return(redis.call('get','k')) 0";
     private const string Renew = "EVAL redis.call('get','k');redis.call('expire','k',99);redis.call('get','k') 1 k";
 
     // The tracker's clock stands still. Otherwise it would tell the clients to drop all keys if the machine stalls.
@@ -39,6 +40,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
         InBothOrders([
             ("", "SET k 2 NX", 0),
             ("", Read, 0),
+            ("", UndeclaredRead, 0),
             ("", "BLPOP k 1", 0),
             ("", "MULTI|GET k|SET other 1|EXEC", 0),
             ("", "SET k 2", 1),
@@ -230,8 +232,41 @@ public sealed class InvalidationCountTests : IAsyncLifetime
         Assert.Equal([OfK], await AllPushesAsync());
     }
 
+    [Theory]
+    [InlineData(UndeclaredRead, 1)]
+    [InlineData($"MULTI|{UndeclaredRead}|EXEC", 1)]
+    [InlineData("EVAL redis.call('set','k',3) 0", 0)]
+    public async Task A_key_that_a_script_reads_without_declaring_it_is_tracked(string commands, int count)
+    {
+        await TrackAsync("", read: "PING");
+        await RunAsync(commands.Split('|'));
+        await _server.RunElsewhereAsync("SET other 1");
+        Assert.Empty(await AllPushesAsync());
+
+        await _server.RunElsewhereAsync("SET k 2");
+
+        Assert.Equal(Enumerable.Repeat(OfK, count), await AllPushesAsync());
+    }
+
     [Fact]
-    public async Task A_change_after_the_read_is_sent_after_the_reply_that_its_poll_has_overtaken()
+    public async Task After_a_lost_answer_to_a_script_the_client_drops_all_keys()
+    {
+        await TrackAsync("", read: "PING");
+        _nextWrite = async request =>
+        {
+            await Node.WriteAsync(request);
+            return SlowStore.Unknown;
+        };
+
+        await RunAsync(UndeclaredRead);
+
+        Assert.Equal([">[invalidate _]"], await AllPushesAsync());
+    }
+
+    [Theory]
+    [InlineData(Read)]
+    [InlineData(UndeclaredRead)]
+    public async Task A_change_after_the_read_is_sent_after_the_reply_that_its_poll_has_overtaken(string read)
     {
         await TrackAsync("NOLOOP", read: "PING");
         _nextWrite = async request =>
@@ -241,7 +276,7 @@ public sealed class InvalidationCountTests : IAsyncLifetime
             return result;
         };
 
-        Assert.Equal(("1", OfK), (await _client.AskAsync(Read), await _client.ReadAsync()));
+        Assert.Equal(("1", OfK), (await _client.AskAsync(read), await _client.ReadAsync()));
     }
 
     [Fact]

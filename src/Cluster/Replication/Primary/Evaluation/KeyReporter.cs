@@ -47,9 +47,20 @@ internal sealed class KeyReporter(KeySpace keys)
 
         // One key beyond the limit shows that the report is incomplete.
         List<ReportedKey> report = _reports[pipeline];
-        foreach (string key in pipeline[index].AllKeys.Union(changed).Take(Command.MaxKeys + 1 - report.Count))
+        IEnumerable<string> used = pipeline[index].AllKeys.Union(changed).Union(keys.QueriedKeys ?? []);
+        foreach (string key in used.Take(Command.MaxKeys + 1 - report.Count))
         {
-            report.Add(new ReportedKey(index, key, changed.Contains(key), Version: default, keys.StoredVersionOf(key)));
+            bool isQueried = keys.QueriedKeys?.Contains(key) == true;
+            report.Add(
+                new ReportedKey(
+                    index,
+                    key,
+                    changed.Contains(key),
+                    Version: default,
+                    keys.StoredVersionOf(key),
+                    isQueried
+                )
+            );
         }
     }
 

@@ -186,6 +186,7 @@ internal sealed class PipelineEvaluator(
         keys.BeginCommand(maxValueBytes);
         bool isScript = command.Cost == CostClass.Script;
         keys.ChangedKeys = isScript || _reporter is not null ? [] : null;
+        keys.QueriedKeys = isScript && _reporter is not null ? [] : null;
         CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
         return result with
         {
