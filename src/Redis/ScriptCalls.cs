@@ -25,7 +25,7 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
     // The other commands of sessions. Redis has another error for them than for an unknown name.
     private static readonly string[] RefusedCommands = (
         "ACL AUTH CLIENT COMMAND CONFIG DISCARD DUMP EXEC FLUSHALL FLUSHDB FUNCTION HELLO MONITOR MULTI PSUBSCRIBE "
-        + "PUBSUB PUNSUBSCRIBE QUIT RESET RESTORE ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE "
+        + "PUNSUBSCRIBE QUIT RESET RESTORE ROLE SAVE SENTINEL SHUTDOWN SLOWLOG SSUBSCRIBE SUBSCRIBE "
         + "SUNSUBSCRIBE SWAPDB UNSUBSCRIBE UNWATCH WAITAOF"
     ).Split(' ');
 

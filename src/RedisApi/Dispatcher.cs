@@ -45,6 +45,11 @@ internal sealed class Dispatcher(Session session)
 
     private bool HasRequests => _requests.Count > 0 && !session.IsClosing;
 
+    private bool IsSubscriptionNext =>
+        _requests.TryPeek(out RespRequest next)
+        && next.Error is null
+        && SessionCommands.Table.Find(next.Arguments).Has(SessionFlags.Setup | SessionFlags.WhileSubscribed);
+
     public void Add(in RespRequest request)
     {
         _requests.Enqueue(request);
@@ -254,6 +259,12 @@ internal sealed class Dispatcher(Session session)
             command.Failure = new Failure(error.Message);
             session.HasFailed |= command.Failure.IsClusterFailure;
             session.HasWatchFailed |= command.Spec!.Name == "watch" && session.Multi is null;
+        }
+
+        // Otherwise a script could miss a subscription that is confirmed. In a series of them, only the last one waits.
+        if (session.Mailbox?.Counted is { IsCompleted: false } counted && !IsSubscriptionNext)
+        {
+            await session.Services.Cluster.BeginRead(session.Pipelines).UntilAsync(counted);
         }
 
         await session.Services.YieldAsync();

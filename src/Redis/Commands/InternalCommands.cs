@@ -23,7 +23,10 @@ internal sealed record DeleteKeys([property: Id(0)] string[] Keys) : Command
     public override CostClass Cost => CostClass.Light;
 }
 
-/// <summary>Publishes a message without a payload. No subscriber gets it, but their processes count them.</summary>
+/// <summary>
+/// Publishes a message without a payload. No subscriber gets it, but their processes count them. Processes of release
+/// 0.3 send this for PUBSUB NUMSUB.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("redis.countsubscribers")]
 internal sealed record CountSubscribers([property: Id(0)] byte[] Channel, [property: Id(1)] bool IsSharded) : Command
 {

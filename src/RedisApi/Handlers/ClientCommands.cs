@@ -1,7 +1,7 @@
 using System.Text;
+using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
-using Diststore.RedisApi.PubSub;
 using Diststore.RedisApi.Sessions;
 using static Diststore.RedisApi.Sessions.SessionFlags;
 

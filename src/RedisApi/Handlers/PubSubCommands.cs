@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
@@ -9,14 +10,12 @@ using static Diststore.RedisApi.Sessions.SessionFlags;
 
 namespace Diststore.RedisApi.Handlers;
 
-/// <summary>The commands that change or describe one kind of subscriptions.</summary>
+/// <summary>The commands that change one kind of subscriptions.</summary>
 /// <param name="letter">The letter in front of the command names: "p", "s" or none.</param>
 /// <param name="kind">The kind.</param>
 internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
 {
     private const SessionFlags SubscribeFlags = Setup | WhileSubscribed | NoMulti;
-    private const SessionFlags IntrospectionFlags = SessionFlags.Barrier | NoMulti;
-    private const int MaxChannelsPerCount = 64; // other clients can count between two such requests
 
     private static readonly PubSubCommands Plain = new("", SubscriptionKind.Channel);
     private static readonly PubSubCommands Patterns = new("p", SubscriptionKind.Pattern);
@@ -30,13 +29,6 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
         new("unsubscribe", -1, Plain.Unsubscribe, SubscribeFlags),
         new("punsubscribe", -1, Patterns.Unsubscribe, SubscribeFlags),
         new("sunsubscribe", -1, Sharded.Unsubscribe, SubscribeFlags),
-        new("pubsub|numsub", -2, IntrospectionFlags, Plain.CountAsync),
-        new("pubsub|shardnumsub", -2, IntrospectionFlags, Sharded.CountAsync),
-        new("pubsub|channels", -2, IntrospectionFlags, Plain.ListAsync),
-        new("pubsub|shardchannels", -2, IntrospectionFlags, Sharded.ListAsync),
-        new("pubsub|numpat", 2, static (session, _, reply) =>
-            reply.Integer(session.Services.MessageRouter.SubscribedNames(SubscriptionKind.Pattern).Length)
-        ),
     ];
 
     private static string[] NamesIn(byte[][] arguments) => [.. arguments.Skip(1).Select(Encoding.Latin1.GetString)];
@@ -54,6 +46,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
         );
         CommandContext.RequireNoError(failure?.Text);
         session.IsSubscribed = true;
+        session.Services.MessageRouter.SendReports(session.OpenMailbox(), NamesIn(arguments));
     }
 
     private void Unsubscribe(Session session, byte[][] arguments, RespWriter reply)
@@ -70,60 +63,6 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
         }
 
         removed.ForEach(subscription => Confirm(reply, "unsubscribe", subscription.Name, subscription.Remaining));
-    }
-
-    private async ValueTask CountAsync(Session session, byte[][] arguments, RespWriter reply)
-    {
-        byte[][] channels = arguments[2..];
-        Check(session, channels);
-        reply.Array(2 * channels.Length);
-        for (int counted = 0; counted < channels.Length; )
-        {
-            Command[] probes =
-            [
-                .. channels
-                    .Skip(counted)
-                    .Take(MaxChannelsPerCount)
-                    .Select(channel => new CountSubscribers(channel, this == Sharded)),
-            ];
-            PipelineOutcome outcome = await session.Services.SubscriberCounts.RunAsync(
-                () => session.Pipelines.SendAsync(probes).AsTask(),
-                static () =>
-                    new PipelineOutcome(Result: null, Failure.NothingDone("too many clients count subscribers"))
-            );
-
-            PipelineResult result = outcome.Result ?? throw outcome.Failure!.ToException();
-            foreach (CommandResult count in result.Results)
-            {
-                reply.Bulk(channels[counted]);
-                reply.Raw(count.Reply);
-                counted++;
-            }
-        }
-    }
-
-    private async ValueTask ListAsync(Session session, byte[][] arguments, RespWriter reply)
-    {
-        CommandContext.Require(arguments.Length <= 3, Errors.UnknownSubcommand(arguments));
-        byte[] pattern = arguments.ElementAtOrDefault(2) ?? "*"u8.ToArray();
-        CommandContext.RequireNoError(Glob.Check(pattern));
-
-        // Matching can be slow, so other connections run between the chunks.
-        List<byte[]> channels = [];
-        foreach (
-            string[] names in session.Services.MessageRouter.SubscribedNames(kind).Chunk(CommandQueue.MaxCommandsAtOnce)
-        )
-        {
-            await session.Services.YieldAsync();
-            channels.AddRange(names.Select(Encoding.Latin1.GetBytes).Where(IsListed));
-        }
-
-        reply.Array(channels.Count);
-        channels.ForEach(channel => reply.Bulk(channel));
-
-        bool IsListed(byte[] channel) =>
-            Channels.CheckChannel(session.User.Prefix, channel, isPattern: false) is null
-            && Glob.Matches(pattern, channel);
     }
 
     private void Check(Session session, byte[][] names)

@@ -9,12 +9,19 @@ namespace Diststore.RedisApi.PubSub;
 
 /// <summary>
 /// Polls the primary for the messages of all channels. The polls name a log position, so they go on at the next
-/// primary. Thread-safe, but only one loop may call <see cref="PollAsync"/>.
+/// primary. They also report the changes of this process's subscriber counts. Thread-safe, but only one loop may call
+/// <see cref="PollAsync"/>.
 /// </summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="id">The id of the session.</param>
+/// <param name="reportAll">Calls <see cref="Report"/> for each name that has a subscriber.</param>
 [SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer needs no disposal.")]
-internal sealed class BrokerSession(RedisCalls cluster, Guid id)
+internal sealed class BrokerSession(RedisCalls cluster, Guid id, Action reportAll)
 {
+    private const int MaxCountsPerPoll = 1000;
+
     private readonly Lock _lock = new();
+    private readonly Dictionary<(SubscriptionKind, string), SubscriberCount> _unreported = []; // guarded by _lock
     private readonly TaskCompletionSource _opened = new();
     private TaskCompletionSource? _requestedCatchUp; // no poll has begun for it yet; guarded by _lock
     private CancellationTokenSource _interrupt = new(); // ends the wait for a poll that is not urgent; guarded by _lock
@@ -27,7 +34,19 @@ internal sealed class BrokerSession(RedisCalls cluster, Guid id)
     /// <summary>Completes when the session has a position, or has ended.</summary>
     public Task Opened => _opened.Task;
 
-    /// <summary>Completes when all messages of the writes so far are delivered, or the session has ended.</summary>
+    /// <summary>Lets a later poll report a count. <see cref="CatchUpAsync"/> starts that poll at once.</summary>
+    public void Report(SubscriberCount count)
+    {
+        lock (_lock)
+        {
+            _unreported[(count.Kind, count.Name)] = count;
+        }
+    }
+
+    /// <summary>
+    /// Completes when all messages of the writes so far are delivered and the primary has all counts so far, or when the
+    /// session has ended.
+    /// </summary>
     public Task CatchUpAsync()
     {
         TaskCompletionSource catchUp;
@@ -58,6 +77,7 @@ internal sealed class BrokerSession(RedisCalls cluster, Guid id)
         {
             CancellationToken interrupt = BeginPoll();
             MessageRequest poll = _next with { WantsEvents = wantsEvents(), IsUrgent = !interrupt.CanBeCanceled };
+            _next = _next with { IsFirstReport = false }; // a further attempt lacks the counts of this one
             Task<Reply<MessageReply>> polling = cluster.Bus.CallBrokerAsync(poll).AsTask();
             await polling.WaitAsync(interrupt).IgnoreFailure();
             if (interrupt.IsCancellationRequested)
@@ -69,7 +89,13 @@ internal sealed class BrokerSession(RedisCalls cluster, Guid id)
             if (answer.Value is { } reply)
             {
                 int[] receivers = deliver(reply.Messages!);
-                _next = _next with { Timeline = reply.Timeline, Position = reply.Position, Receivers = receivers };
+                _next = _next with
+                {
+                    Timeline = reply.Timeline,
+                    Position = reply.Position,
+                    Receivers = receivers,
+                    IsFirstReport = reply.LacksReport,
+                };
                 OnDelivered(reply);
                 return null;
             }
@@ -99,7 +125,7 @@ internal sealed class BrokerSession(RedisCalls cluster, Guid id)
         await cluster.Bus.CallBrokerAsync(new MessageRequest(MessageRequestKind.Leave, id));
     }
 
-    // Returns the token that interrupts the poll; none if the poll is urgent.
+    // Prepares the report. Returns the token that interrupts the poll; none if the poll is urgent.
     private CancellationToken BeginPoll()
     {
         lock (_lock)
@@ -111,14 +137,32 @@ internal sealed class BrokerSession(RedisCalls cluster, Guid id)
                 _interrupt = new CancellationTokenSource();
             }
 
-            return _catchUp is null && Opened.IsCompleted ? _interrupt.Token : CancellationToken.None;
+            // If this report is lost, the primary notices the gap in the numbers.
+            SubscriberCount[] counts = [.. _unreported.Values.Take(MaxCountsPerPoll)];
+            Array.ForEach(counts, count => _unreported.Remove((count.Kind, count.Name)));
+            bool hasReport = counts.Length > 0 || _next.IsFirstReport;
+            _next = hasReport
+                ? _next with
+                {
+                    Counts = counts,
+                    Report = _next.Report + 1,
+                }
+                : _next with
+                {
+                    Counts = null,
+                };
+            return _catchUp is null && !hasReport && Opened.IsCompleted ? _interrupt.Token : CancellationToken.None;
         }
     }
 
     private void OnDelivered(MessageReply reply)
     {
         _opened.TrySetResult();
-        if (!reply.HasMore)
+        if (reply.LacksReport)
+        {
+            reportAll();
+        }
+        else if (!reply.HasMore && _next.Counts?.Length != MaxCountsPerPoll)
         {
             _catchUp?.SetResult();
             _catchUp = null;

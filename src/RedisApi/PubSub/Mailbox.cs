@@ -53,6 +53,9 @@ internal sealed class Mailbox(
     /// <summary>True if the client has ever subscribed to keyspace events.</summary>
     public bool GetsEvents { get; set; }
 
+    /// <summary>Completes when the primary counts the client's subscriptions as they are now.</summary>
+    public Task Counted { get; set; } = Task.CompletedTask;
+
     public bool IsEmpty => Oldest is null;
 
     public int Count

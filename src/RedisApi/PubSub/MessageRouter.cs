@@ -89,23 +89,37 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
     /// </summary>
     public List<Unsubscribed> Unsubscribe(Mailbox mailbox, string[] names, SubscriptionKind kind)
     {
+        var removed = new List<Unsubscribed>();
         lock (_lock)
         {
             Listeners<Mailbox> listeners = ListenersOf(kind);
-            string[] toRemove = names.Length > 0 ? names : [.. listeners.NamesOf(mailbox)];
-            if (toRemove.Length == 0)
+            names = names.Length > 0 ? names : [.. listeners.NamesOf(mailbox)];
+            if (names.Length == 0)
             {
                 return [new Unsubscribed(Name: null, CountSubscriptions(mailbox, kind))];
             }
 
-            var removed = new List<Unsubscribed>();
-            foreach (string name in toRemove)
+            foreach (string name in names)
             {
                 listeners.Remove(mailbox, name);
+                Report(kind, name);
                 removed.Add(new Unsubscribed(name, CountSubscriptions(mailbox, kind)));
             }
+        }
 
-            return removed;
+        SendReports(mailbox, names);
+        return removed;
+    }
+
+    /// <summary>
+    /// Tells the primary at once that a client's subscriptions have changed, and sets <see cref="Mailbox.Counted"/>. Do
+    /// not call it under the lock, because the next poll can begin on the caller's thread.
+    /// </summary>
+    public void SendReports(Mailbox mailbox, string[] names)
+    {
+        if (NeedBrokerSession(names) && Volatile.Read(ref _session) is { } session)
+        {
+            mailbox.Counted = session.CatchUpAsync();
         }
     }
 
@@ -115,15 +129,6 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
         lock (_lock)
         {
             return ListenersOf(kind).NamesOf(mailbox).Count;
-        }
-    }
-
-    /// <summary>Returns the channels or the patterns that have a subscriber in this process.</summary>
-    public string[] SubscribedNames(SubscriptionKind kind)
-    {
-        lock (_lock)
-        {
-            return [.. ListenersOf(kind).Names];
         }
     }
 
@@ -195,7 +200,7 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
             _wantsEvents |= wantsEvents;
             if (_session is null)
             {
-                var session = new BrokerSession(cluster, RandomIds.Create(random));
+                var session = new BrokerSession(cluster, RandomIds.Create(random), ReportAll);
                 _session = session;
                 ClusterCalls.RunInBackground(() => RunSessionAsync(session));
             }
@@ -237,10 +242,35 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
                 return new Failure("OOM this process has too many subscriptions");
             }
 
+            Report(kind, name);
             confirm(name, CountSubscriptions(mailbox, kind));
         }
 
         return null;
+    }
+
+    private string[] SubscribedNames(SubscriptionKind kind)
+    {
+        lock (_lock)
+        {
+            return [.. ListenersOf(kind).Names];
+        }
+    }
+
+    private void Report(SubscriptionKind kind, string name)
+    {
+        lock (_lock)
+        {
+            _session?.Report(new SubscriberCount(kind, name, ListenersOf(kind).Of(name).Count));
+        }
+    }
+
+    private void ReportAll()
+    {
+        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+        {
+            Array.ForEach(SubscribedNames(kind), name => Report(kind, name));
+        }
     }
 
     // As in Redis, channels and patterns are counted together, and shard channels alone.
@@ -332,7 +362,9 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
 
         foreach (Mailbox subscriber in _patterns.Largest)
         {
+            string[] patterns = [.. _patterns.NamesOf(subscriber)];
             _patterns.RemoveAll(subscriber);
+            Array.ForEach(patterns, pattern => Report(SubscriptionKind.Pattern, pattern));
             subscriber.Close();
         }
 
@@ -396,7 +428,7 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
     }
 
     // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
-    // payload comes from PUBSUB NUMSUB in any process, and only counts the subscribers of the channel.
+    // payload comes from CountSubscribers, and only counts the subscribers of the channel.
     // Given patterns replace those of all subscribers, and their time is not limited here.
     private int Deliver(Message message, Func<Mailbox, bool>? isReceiver = null, string[]? patterns = null)
     {

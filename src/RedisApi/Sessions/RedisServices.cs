@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Security.Cryptography;
-using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Health;
@@ -50,7 +49,6 @@ internal sealed class RedisServices
         Pops = new PopAcknowledger(Cluster, Writes, processId: RandomIds.Create(random), stopping);
         Waiters = new Waiters(time);
         MessageRouter = new MessageRouter(Cluster, Pushes, random);
-        SubscriberCounts = new ConcurrencyLimiter(limit: 1, maxWaiting: int.MaxValue, times.MaxWait, time);
         Tracker = new KeyTracker(Cluster, Pushes, MessageRouter, Waiters);
         Announcer = new PrimaryAnnouncer(Cluster, locator, MessageRouter, ConnectedGroups, OnPrimaryLost);
         Counters = new RedisCounters(time);
@@ -68,11 +66,6 @@ internal sealed class RedisServices
     public PushMessages Pushes { get; } = new();
 
     public MessageRouter MessageRouter { get; }
-
-    /// <summary>
-    /// Admits one PUBSUB NUMSUB at a time. Each is a write, although its client needs only the right to read.
-    /// </summary>
-    public ConcurrencyLimiter SubscriberCounts { get; }
 
     public KeyTracker Tracker { get; }
 

@@ -61,6 +61,13 @@ internal sealed class PubSubBroker(
     /// <summary>True if publishers must wait for sessions.</summary>
     public bool MayHaveSessions => _sessions.Count > 0 || HasTakenOverWithin(TakeoverWait);
 
+    /// <summary>Returns the subscriptions of the processes that still poll. Any thread may read the result.</summary>
+    public Subscriptions[] ListSubscriptions()
+    {
+        CloseSilentSessions();
+        return [.. _sessions.Values.Select(static session => session.Subscriptions)];
+    }
+
     /// <summary>Begins to serve. Called when the primary has applied the whole log that it took over.</summary>
     public void Start()
     {
@@ -180,6 +187,8 @@ internal sealed class PubSubBroker(
         }
 
         Session session = Confirm(request, position);
+        TakeReport(session, request);
+        bool lacksReport = session.Report < request.Report && _sessions.ContainsKey(request.Session);
         session.ActivePolls++;
         try
         {
@@ -189,14 +198,19 @@ internal sealed class PubSubBroker(
                 return primary.NotPrimary;
             }
 
-            if (!request.IsUrgent && !backlog.HasMessagesAfter(position, request.WantsEvents))
+            if (!request.IsUrgent && !lacksReport && !backlog.HasMessagesAfter(position, request.WantsEvents))
             {
                 AsyncCondition added = request.WantsEvents ? _messagesOrEventsAdded : _messagesAdded;
                 await added.WaitAsync(PollWait, context.Time, context.Stopping);
             }
 
             // If the backlog has changed meanwhile, the next poll decides whether there is a gap.
-            return Covers(timeline, position) ? backlog.Read(position, request.WantsEvents) : primary.NotPrimary;
+            return Covers(timeline, position)
+                ? backlog.Read(position, request.WantsEvents) with
+                {
+                    LacksReport = lacksReport,
+                }
+                : primary.NotPrimary;
         }
         finally
         {
@@ -230,6 +244,23 @@ internal sealed class PubSubBroker(
         return session;
     }
 
+    // Ignores a report that is repeated or delayed, or whose predecessor is missing.
+    private void TakeReport(Session session, MessageRequest poll)
+    {
+        bool isNext = poll.IsFirstReport ? poll.Report > session.Report : poll.Report == session.Report + 1;
+        if (poll.Counts is null || !isNext)
+        {
+            return;
+        }
+
+        session.Report = poll.Report;
+        session.Subscriptions = poll.IsFirstReport ? new() : session.Subscriptions;
+        Array.ForEach(poll.Counts, session.Subscriptions.Set);
+
+        // The process has abandoned its waiting poll for this one. Such polls would pile up, and each get all messages.
+        Wake();
+    }
+
     // Also wakes the publishers if all remaining sessions have confirmed further messages.
     private void CloseSilentSessions()
     {
@@ -258,6 +289,11 @@ internal sealed class PubSubBroker(
     {
         /// <summary>The <see cref="Publication.EndOffset"/> through which the process has confirmed messages.</summary>
         public long ConfirmedOffset { get; set; } = -1;
+
+        public Subscriptions Subscriptions { get; set; } = new();
+
+        /// <summary>The last <see cref="MessageRequest.Report"/> that <see cref="Subscriptions"/> contains.</summary>
+        public long Report { get; set; }
 
         public int ActivePolls { get; set; }
 

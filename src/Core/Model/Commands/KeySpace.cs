@@ -166,6 +166,12 @@ public sealed class KeySpace
     /// <summary>Receives the keys of each command that cannot write; null to collect none.</summary>
     internal HashSet<string>? QueriedKeys { get; set; }
 
+    /// <summary>The subscriptions of each process.</summary>
+    internal IReadOnlyList<Subscriptions> Subscriptions { get; init; } = [];
+
+    /// <summary>True while a command of a transaction or of a script runs.</summary>
+    internal bool IsNested => _savepointCount > 1;
+
     /// <summary>Returns the entry of a key without its value; null if the key does not exist.</summary>
     public EntryHeader? Find(string key)
     {

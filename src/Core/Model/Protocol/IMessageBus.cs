@@ -75,6 +75,9 @@ public enum MessageRequestKind
 /// True if the poll does not wait. A reply without <see cref="MessageReply.HasMore"/> then covers all acknowledged
 /// writes.
 /// </param>
+/// <param name="Counts">The subscriber counts that have changed since the previous report; null for no report.</param>
+/// <param name="Report">The number of the session's latest report. It begins with 1.</param>
+/// <param name="IsFirstReport">True if the report replaces all earlier ones.</param>
 [GenerateSerializer, Immutable, Alias("diststore.messagerequest")]
 public sealed record MessageRequest(
     [property: Id(0)] MessageRequestKind Kind,
@@ -83,7 +86,10 @@ public sealed record MessageRequest(
     [property: Id(3)] LogPosition? Position = null,
     [property: Id(4)] int[]? Receivers = null,
     [property: Id(5)] bool WantsEvents = false,
-    [property: Id(6)] bool IsUrgent = false
+    [property: Id(6)] bool IsUrgent = false,
+    [property: Id(7)] SubscriberCount[]? Counts = null,
+    [property: Id(8)] long Report = 0,
+    [property: Id(9)] bool IsFirstReport = false
 );
 
 /// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
@@ -94,11 +100,13 @@ public sealed record MessageRequest(
 /// <param name="Receivers">
 /// After a drain, the number of receivers of each message of the batch; null if no session has counted any.
 /// </param>
+/// <param name="LacksReport">True if the process must report all its subscriber counts again.</param>
 [GenerateSerializer, Immutable, Alias("diststore.messagereply")]
 public sealed record MessageReply(
     [property: Id(1)] Guid Timeline = default,
     [property: Id(2)] LogPosition Position = default,
     [property: Id(3)] Message[]? Messages = null,
     [property: Id(4)] bool HasMore = false,
-    [property: Id(5)] int[]? Receivers = null
+    [property: Id(5)] int[]? Receivers = null,
+    [property: Id(6)] bool LacksReport = false
 );

@@ -104,7 +104,7 @@ public sealed class MessageTests
         await publisher.AskAsync("EVAL redis.call('publish','a','3') 0");
 
         Assert.Equal("*-1", prevented[^1]);
-        Assert.Equal("[:0 :0]", done[^1]);
+        Assert.Equal("[:1 :1]", done[^1]);
         Assert.Equal(["[message a 1]", "[smessage a 2]", "[message a 3]"], await subscriber.ReadAsync(3));
     }
 

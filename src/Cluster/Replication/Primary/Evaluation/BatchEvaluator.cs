@@ -141,6 +141,7 @@ internal sealed class BatchEvaluator(
             Timeline = view.Timeline,
             GrowthRefusal = usage.GrowthRefusal,
             IsBacklogFull = broker.IsFull(),
+            Subscriptions = needsCommandThread ? broker.ListSubscriptions() : [],
             EventFlags = EventFlags,
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
             AreLongRepliesLarge = !isLarge && context.Settings.LargeLimits is not null,

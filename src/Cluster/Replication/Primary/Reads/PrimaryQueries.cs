@@ -22,7 +22,8 @@ internal sealed class PrimaryQueries(
     NodeContext context,
     PrimaryState primary,
     PrimaryVerifier verifier,
-    ExpirySweep expiry
+    ExpirySweep expiry,
+    PubSubBroker broker
 )
 {
     // The limits for the queries that wait at one level, and for the bytes of all queries above Write.LargeWriteBytes.
@@ -106,6 +107,7 @@ internal sealed class PrimaryQueries(
         {
             Store = new MemoryReader(context.Store),
             Timeline = primary.View.Timeline,
+            Subscriptions = broker.ListSubscriptions(),
             QueryTimeLimit = _quick.Time,
             MaxWork = Math.Min(request.Pipelines.Length * (long)KeySpace.CheapWork, MaxWorkInMemory),
         };
@@ -166,6 +168,7 @@ internal sealed class PrimaryQueries(
         var keys = new KeySpace([], now ?? context.UtcNow, context.Time, new Random(context.Random.Next()))
         {
             Timeline = primary.View.Timeline,
+            Subscriptions = broker.ListSubscriptions(),
             QueryTimeLimit = level.Time,
             Limits = request.IsLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
         };
