@@ -31,7 +31,11 @@ internal static class DataCommands
             .. ScriptCommands.Specs,
             .. ScanCommands.Specs,
             .. Channels.Specs,
+            new DataCommandSpec("time", 1, CommandFlags.ReadAtPrimary, Time, KeySpec.None),
         ]);
+
+    // Programs compare this time with expiry times, so it is the cluster's, and not that of the client's process.
+    private static void Time(CommandContext context) => context.Reply.Time(context.Keys.Now);
 
     private static IEnumerable<DataCommandSpec> ForCollections(ValueKind kind, DataCommandSpec[] specs) =>
         specs.Select(spec =>

@@ -13,7 +13,6 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
 {
     // Outside of a script, the session of the client handles these commands.
     private static readonly CommandTable AllowedSessionCommands = new([
-        new DataCommandSpec("time", 1, CommandFlags.Read, static context => context.Reply.Time(context.Keys.Now)),
         new DataCommandSpec("ping", -1, CommandFlags.Read, Ping),
         new DataCommandSpec("echo", 2, CommandFlags.Read, Ping),
         // WAIT reports 0 replicas, because the script's writes are not replicated yet.

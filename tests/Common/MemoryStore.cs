@@ -67,7 +67,7 @@ public sealed class MemoryStore : IStore
         : this(id, time)
     {
         ArgumentNullException.ThrowIfNull(state);
-        PutAll([.. entries]);
+        PutAll([.. entries], readAt: null);
 
         // Keeps the backup's digest, so that a scrub finds whether these are the entries of the backed-up store.
         _uncounted = StoreState.Empty with { Digest = state.Digest - WithCounts(state).Digest };
@@ -353,7 +353,7 @@ public sealed class MemoryStore : IStore
                 }
             }
 
-            PutAll(page.Entries);
+            PutAll(page.Entries, page.ReadAt);
             _state = WithCounts(state.AfterPage(after, page));
             return new ValueTask<PageOutcome>(PageOutcome.Written);
         }
@@ -370,7 +370,7 @@ public sealed class MemoryStore : IStore
                 return new ValueTask<bool>(false);
             }
 
-            PutAll(page.Entries);
+            PutAll(page.Entries, page.ReadAt);
             _state = WithCounts(next);
             return new ValueTask<bool>(true);
         }
@@ -423,10 +423,10 @@ public sealed class MemoryStore : IStore
         }
     }
 
-    // A sync does not carry the time of each write, so the age of its tombstones counts from now.
-    private void PutAll(ImmutableArray<Entry> entries)
+    // A sync does not carry the time of each write, so the age of its tombstones counts from the page's time.
+    private void PutAll(ImmutableArray<Entry> entries, DateTimeOffset? readAt)
     {
-        DateTimeOffset now = _time.GetUtcNow();
+        DateTimeOffset now = readAt ?? _time.GetUtcNow();
         foreach (Entry entry in entries)
         {
             Put(entry, now);

@@ -485,6 +485,7 @@ public sealed class BatchTests : IDisposable
             Settings = new NodeSettings { Name = "test" },
             Services = new HostServices { Commands = _evaluator },
             Time = _time,
+            Clock = new ClusterClock(_time),
             Log = _log,
             Store = null!,
             Disk = null!,

@@ -83,7 +83,7 @@ public sealed class ScriptTests
             }
         }
 
-        Assert.Equal(["echo", "info", "ping", "select", "time", "wait"], others.Order());
+        Assert.Equal(["echo", "info", "ping", "select", "wait"], others.Order());
     }
 
     [Fact, Trait("Category", "long")]

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Context;
 using Diststore.Core.Model;
 
 namespace Diststore.Cluster.Caching;
@@ -11,10 +12,10 @@ internal enum ReadSourceKind
     /// <summary>The node's local cache.</summary>
     LocalCache = 1,
 
-    /// <summary>The store of a secondary. Entries expire by an estimate of the primary's clock.</summary>
+    /// <summary>The store of a secondary. Entries expire by an upper bound of the cluster's time.</summary>
     Store = 2,
 
-    /// <summary>The store of the primary. Entries expire by the node's own clock.</summary>
+    /// <summary>The store of the primary. Entries expire by the cluster's time.</summary>
     StoreAsPrimary = 3,
 }
 
@@ -30,13 +31,7 @@ internal enum ReadSourceKind
 /// other node can become the primary, because every write then goes through this store. For the local cache, use
 /// <see cref="LocalCache.CurrentState"/> instead.
 /// </param>
-/// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>
-internal sealed record ReadSource(
-    ReadSourceKind Kind,
-    Guid Timeline,
-    FreshnessTimestamp CurrentAsOf,
-    PrimaryClockEstimate? Clock = null
-)
+internal sealed record ReadSource(ReadSourceKind Kind, Guid Timeline, FreshnessTimestamp CurrentAsOf)
 {
     /// <summary>The source before the first view.</summary>
     public static ReadSource None { get; } = new(ReadSourceKind.None, Guid.Empty, FreshnessTimestamp.Never);
@@ -49,25 +44,9 @@ internal sealed record ReadSource(
     public TimeSpan Age(TimeProvider time) => CurrentAsOf.Age(time);
 
     /// <summary>
-    /// Returns the current time on the primary's clock: exact on the primary, an upper bound on the secondary;
-    /// <see langword="null"/> if it is unknown. Entries with an expiry time cannot be served while the time is unknown.
+    /// Returns the cluster's time: exact on the primary, an upper bound on the secondary; <see langword="null"/> if it
+    /// is unknown. Entries with an expiry time cannot be served while the time is unknown.
     /// </summary>
-    public DateTimeOffset? ReadPrimaryClock(TimeProvider time) =>
-        Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);
-}
-
-/// <summary>
-/// An upper bound of the primary's clock: the time in a response, plus all time since the request was sent. The bound
-/// holds unless the primary's clock is set forward.
-/// </summary>
-/// <param name="PrimaryClock">The primary's clock in the response.</param>
-/// <param name="Sent">When the request was sent.</param>
-internal sealed record PrimaryClockEstimate(DateTimeOffset PrimaryClock, FreshnessTimestamp Sent)
-{
-    public DateTimeOffset UpperBound(TimeProvider time)
-    {
-        TimeSpan elapsed = Sent.Age(time);
-        bool wouldOverflow = elapsed >= DateTimeOffset.MaxValue - PrimaryClock;
-        return wouldOverflow ? DateTimeOffset.MaxValue : PrimaryClock + elapsed;
-    }
+    public DateTimeOffset? ReadClock(ClusterClock clock) =>
+        Kind == ReadSourceKind.StoreAsPrimary ? clock.Now : clock.UpperBound;
 }

@@ -53,12 +53,16 @@ internal sealed class NodeContext
 
     public bool IsOnScheduler => TaskScheduler.Current == Scheduler;
 
+    /// <summary>The clocks of this machine.</summary>
     public required TimeProvider Time { get; init; }
+
+    public required ClusterClock Clock { get; init; }
 
     /// <summary>The current timestamp, for <see cref="TimeSince"/>.</summary>
     public long Timestamp => Time.GetTimestamp();
 
-    public DateTimeOffset UtcNow => Time.GetUtcNow();
+    /// <summary>The cluster's time, which need not be that of this machine. Thread-safe.</summary>
+    public DateTimeOffset UtcNow => Clock.Now;
 
     public required Random Random
     {

@@ -214,4 +214,11 @@ internal static partial class NodeLog
         "A large command has held up all writes for {Time}; see SLOWLOG at its client's node. Large writes pause for {Pause}"
     )]
     public static partial void LargeWriteEnded(this ILogger log, TimeSpan time, TimeSpan pause);
+
+    [LoggerMessage(
+        65,
+        LogLevel.Warning,
+        "The primary has moved its time by {Correction}, to follow the clocks of other nodes. Synchronize the clocks"
+    )]
+    public static partial void TimeCorrected(this ILogger log, TimeSpan correction);
 }

@@ -90,6 +90,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
             Transport = transport,
             Scheduler = scheduler,
             Time = time,
+            Clock = new ClusterClock(time),
             Random = random,
             Log = logger,
             Events = events ?? EventRecorder.None,
@@ -229,6 +230,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     /// <inheritdoc cref="ClusterObserver.LastReplies"/>
     public IReadOnlyList<PingReply> LastReplies => _observer.LastReplies;
+
+    /// <inheritdoc cref="NodeContext.UtcNow"/>
+    internal DateTimeOffset UtcNow => _context.UtcNow;
 
     /// <summary>The node's role. Any thread.</summary>
     public NodeRole Role => _roleManager.Role;

@@ -1,5 +1,4 @@
 using Diststore.Core.Model;
-using Diststore.Core.Model.Health;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -31,14 +30,12 @@ internal static class Election
         }
 
         // The node with replicated entries is ranked even if it is not eligible. Such a node comes first and prevents
-        // the election, because with any other primary those entries would be lost. Nodes with a wrong clock come after
-        // the others, because false sorts before true.
+        // the election, because with any other primary those entries would be lost.
         PingReply[] ranked =
         [
             .. nodes
                 .Where(static node => node.IsEligible || node.HasReplicatedData)
                 .OrderByDescending(static node => node.HasReplicatedData)
-                .ThenBy(node => NodeComparison.HasWrongClock(node, nodes))
                 .ThenByDescending(node => KeysOf(node, writer))
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
@@ -61,22 +58,18 @@ internal static class Election
                 return $"only {first.Id.Name} has data on its disk: {KeyCountText.Of(first.Details.StoredKeys)}";
             }
 
-            bool hasWrongClock = NodeComparison.HasWrongClock(first, nodes);
-            PingReply[] rivals = [.. ranking.Where(node => NodeComparison.HasWrongClock(node, nodes) == hasWrongClock)];
-            return Explain(rivals, writer);
+            return Explain(ranking, writer);
         }
     }
 
     /// <summary>
     /// Returns the member of the in-sync set with the longest log, even if that member is no longer eligible, because
-    /// it may have the only copy of a write. If logs are equal, it prefers a member whose clock agrees with the clocks
-    /// of <paramref name="all"/> nodes.
+    /// it may have the only copy of a write.
     /// </summary>
-    public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
+    public static PingReply LongestLog(IEnumerable<PingReply> members) =>
         members
             .OrderByDescending(static node => node.Last)
             .ThenByDescending(static node => node.IsEligible)
-            .ThenBy(node => NodeComparison.HasWrongClock(node, all))
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .First();
 

@@ -249,11 +249,11 @@ internal static class FailoverPolicy
         PingReply[] candidates = [.. inSync.Where(reply => !detector.LacksCommittedWrites(reply, view))];
         if (candidates.Length > 0)
         {
-            MasterId elected = Election.LongestLog(candidates, detector.Replies.Values).Id;
+            MasterId elected = Election.LongestLog(candidates).Id;
             return new FailoverDecision(NextView(view, elected, detector, reason), detector);
         }
 
-        PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
+        PingReply longest = Election.LongestLog(inSync);
         string? missingMaster = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
 
         // No node has replied with the store of missingMaster. But a node of that name may have replied with a new

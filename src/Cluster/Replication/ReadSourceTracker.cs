@@ -15,11 +15,11 @@ internal sealed class ReadSourceTracker(TimeProvider time, ViewTracker views, Fu
     public ReadSource Current => _current;
 
     /// <summary>Records that this master's data was current at <paramref name="timestamp"/>.</summary>
-    public void SetFreshAsOf(FreshnessTimestamp timestamp, PrimaryClockEstimate? clock = null)
+    public void SetFreshAsOf(FreshnessTimestamp timestamp)
     {
         if (timestamp.IsLaterThan(_current.CurrentAsOf))
         {
-            Update(timestamp, clock);
+            Update(timestamp);
         }
     }
 
@@ -36,10 +36,7 @@ internal sealed class ReadSourceTracker(TimeProvider time, ViewTracker views, Fu
         }
     }
 
-    /// <summary>
-    /// Publishes a new source. Without <paramref name="clock"/>, the former estimate of the primary's clock is dropped
-    /// on purpose, because an estimate is valid only in the view in which it was received.
-    /// </summary>
-    public void Update(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null) =>
-        _current = new ReadSource(chooseKind(), views.Active?.Timeline ?? Guid.Empty, currentAsOf, clock);
+    /// <summary>Publishes a new source.</summary>
+    public void Update(FreshnessTimestamp currentAsOf) =>
+        _current = new ReadSource(chooseKind(), views.Active?.Timeline ?? Guid.Empty, currentAsOf);
 }

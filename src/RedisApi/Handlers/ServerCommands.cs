@@ -31,7 +31,6 @@ internal static class ServerCommands
         ),
         new("wait", 3, Waits, WaitAsync),
         new("waitaof", 4, Waits, WaitAsync),
-        new("time", 1, static (session, _, reply) => reply.Time(session.Services.Cluster.Time.GetUtcNow())),
         new("role", 1, static (_, _, reply) => reply.Raw("*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"u8)), // it has no replicas
         new("function|flush", -2, static (_, _, reply) => reply.Ok()), // there are no functions to delete
         new("slowlog|get", -2, GetSlowLog),

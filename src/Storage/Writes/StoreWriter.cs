@@ -302,7 +302,7 @@ internal sealed class StoreWriter(
 
         Dictionary<string, RowMetadata> existing = _cleanup.Existing;
         _cleanup = null;
-        DateTimeOffset now = options.TimeProvider.GetUtcNow();
+        DateTimeOffset now = page.ReadAt ?? options.TimeProvider.GetUtcNow();
         foreach (Entry entry in page.Entries)
         {
             rows.Put(entry, now, ExistingRowOf(entry.Key, after, existing));
@@ -333,7 +333,7 @@ internal sealed class StoreWriter(
         }
 
         using var rows = NewRowBatch();
-        DateTimeOffset now = options.TimeProvider.GetUtcNow(); // the page has no write times, so tombstones age from now
+        DateTimeOffset now = page.ReadAt ?? options.TimeProvider.GetUtcNow();
         foreach (Entry entry in page.Entries)
         {
             rows.Put(entry, now);

@@ -31,6 +31,7 @@ public sealed class NodeSchedulerTests
             Transport = new OneNode(),
             Scheduler = new NodeScheduler(),
             Time = TimeProvider.System,
+            Clock = new ClusterClock(TimeProvider.System),
             Random = new Random(1),
             Log = NullLogger.Instance,
             Events = EventRecorder.None,

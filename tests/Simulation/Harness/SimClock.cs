@@ -1,7 +1,8 @@
 namespace Diststore.Simulation.Harness;
 
 /// <summary>
-/// The clock of one process. It derives from virtual time with its own rate and offset, and its wall clock can jump.
+/// The clocks of one process. The monotonic one derives from virtual time with its own rate and offset. The wall clock
+/// runs with virtual time, as one that NTP steers, but can be wrong and can jump.
 /// Timers run on the process's scheduler: a killed process never runs them, a paused one runs them late.
 /// </summary>
 internal sealed class SimClock(Pump pump, SimScheduler scheduler, double rate, TimeSpan offset) : TimeProvider
@@ -11,32 +12,32 @@ internal sealed class SimClock(Pump pump, SimScheduler scheduler, double rate, T
 
     private static readonly DateTimeOffset Start = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
-    private readonly List<(long From, TimeSpan Offset)> _wall = [(long.MinValue, TimeSpan.Zero)];
+    /// <summary>The time by which the wall clock is ahead.</summary>
+    public TimeSpan WallError { get; set; }
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-    /// <summary>Returns a clock with a random rate and offset.</summary>
+    /// <summary>Returns a clock with a random rate, offset and error.</summary>
     public static SimClock Drifting(Pump pump, SimScheduler scheduler, double maxDrift = MaxDrift) =>
         new(
             pump,
             scheduler,
             1 - maxDrift + (pump.Random.NextDouble() * 2 * maxDrift),
             TimeSpan.FromHours(pump.Random.Next(10))
-        );
+        )
+        {
+            WallError = TimeSpan.FromHours(pump.Random.Next(-9, 10)),
+        };
 
-    public void JumpWall(TimeSpan by) => _wall.Add((pump.Now, _wall[^1].Offset + by));
+    /// <summary>Returns what a right wall clock shows at a virtual time.</summary>
+    public static DateTimeOffset TrueTimeAt(long time) => Start.AddTicks(time);
 
     public override long GetTimestamp() => TimestampAt(pump.Now);
 
-    public override DateTimeOffset GetUtcNow() => WallAt(pump.Now);
+    public override DateTimeOffset GetUtcNow() => TrueTimeAt(pump.Now) + WallError;
 
-    /// <summary>Returns what the wall clock showed at a virtual time.</summary>
-    public DateTimeOffset WallAt(long time) =>
-        Start.AddTicks(TimestampAt(time)) + _wall.FindLast(segment => segment.From <= time).Offset;
-
-    /// <summary>Returns true if the wall clock jumped between two virtual times.</summary>
-    public bool WasSetBetween(long from, long to) =>
-        _wall.Exists(segment => segment.From >= from && segment.From <= to);
+    /// <summary>Returns what the monotonic clock showed at a virtual time.</summary>
+    public TimeSpan MonotonicAt(long time) => TimeSpan.FromTicks(TimestampAt(time));
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {

@@ -59,12 +59,14 @@ internal sealed partial class SimCluster
     // Comes after all other checks, because it lets keys expire.
     private void AwaitTasks()
     {
-        foreach (SimNode master in Masters)
+        // A task has the time of the primary that wrote it, which may have been wrong by hours.
+        Time.MustBeRight = false;
+        foreach (SimNode node in Nodes)
         {
-            // A task has the time of the primary that wrote it, and the wall clocks differ by hours.
-            master.JumpWallClock(TimeSpan.FromDays(2));
+            node.JumpWallClock(TimeSpan.FromDays(2));
         }
 
+        RunFor(TimeSpan.FromSeconds(3)); // until the primary follows the clocks
         RunFor(TaskTime);
     }
 

@@ -67,7 +67,7 @@ internal sealed partial class SimCluster
         _log = logs.CreateLogger<SimCluster>();
         _network = new SimNetwork(_pump);
         Storage = options.UsesVoters ? new SimVoters(_pump, _network, logs) : new SimStorageServer(_pump);
-        _viewLog = new SimViewLog(_pump, canLoseStores: options.Restores);
+        _viewLog = new SimViewLog(_pump, new SimTime(_pump, options), canLoseStores: options.Restores);
         Storage.ViewStored += view => _viewLog.Add(view, SurvivorsOf);
         Nodes =
         [
@@ -160,6 +160,8 @@ internal sealed partial class SimCluster
     public SimViewStorage Storage { get; }
 
     public SimNetwork Network => _network;
+
+    public SimTime Time => _viewLog.Time;
 
     public TimeSpan Elapsed => _pump.Elapsed;
 

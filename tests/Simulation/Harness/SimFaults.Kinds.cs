@@ -100,9 +100,10 @@ internal sealed partial class SimFaults
 
     private void JumpClock(SimNode node)
     {
-        if (node.IsUp)
+        SimNode wrong = cluster.Time.MayBeWrong(node) ? node : cluster.Nodes.First(cluster.Time.MayBeWrong);
+        if (wrong.IsUp)
         {
-            node.JumpWallClock(TimeSpan.FromHours(pump.Random.Next(2) == 0 ? 1 : -1));
+            wrong.JumpWallClock(TimeSpan.FromHours(pump.Random.Next(2) == 0 ? 1 : -1));
         }
     }
 

@@ -23,6 +23,12 @@ internal sealed class SimNode(
     ILoggerFactory logs
 ) : SimHost(pump, name, number)
 {
+    // Eligible nodes count as voters of a cluster of three, although the simulation runs those on hosts of their own.
+    private static readonly VoterReport Voters = new(
+        Number: 1,
+        [.. Enumerable.Range(0, 3).Select(static i => new VoterStatus($"voter-{i}", Answers: true))]
+    );
+
     private SimDisk? _disk;
     private SimStore? _store;
     private SimClock? _clock;
@@ -86,6 +92,11 @@ internal sealed class SimNode(
     {
         Scheduler = new SimScheduler(Pump, Name, Number);
         _clock = SimClock.Drifting(Pump, Scheduler, MaxDrift);
+        if (!viewLog.Time.StartsWrong(this))
+        {
+            _clock.WallError = TimeSpan.Zero;
+        }
+
         if (_disk?.Marked is { } marked)
         {
             _quarantine.All.Add(marked);
@@ -107,6 +118,7 @@ internal sealed class SimNode(
         _store = new SimStore(_disk, Pump, _clock)
         {
             TimelineStarted = viewLog.OnTimelineStarted,
+            Appending = OnAppending,
             Stores = _quarantine,
         };
         SimClock clock = _clock;
@@ -116,6 +128,7 @@ internal sealed class SimNode(
             Configuration = Configuration,
             Commands = Commands,
             CommandThread = CommandThread,
+            Voters = () => settings.IsEligible ? Voters : VoterReport.None,
 
             // The delay lets several batches be applied while a query holds its snapshot.
             NewQueryThread = () => new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 60),
@@ -136,7 +149,6 @@ internal sealed class SimNode(
         node.Failed += e => Failed?.Invoke(this, e);
         Service = node;
         network.Membership.Join(Name, Endpoint);
-        viewLog.Add(node.Id, _clock);
         Scheduler.Post(() => JoinAsync(node));
     }
 
@@ -228,7 +240,15 @@ internal sealed class SimNode(
 
     public void SetWriteErrorRate(double rate) => _store!.WriteErrorRate = rate;
 
-    public void JumpWallClock(TimeSpan by) => _clock!.JumpWall(by);
+    public void JumpWallClock(TimeSpan by) => _clock!.WallError += by;
+
+    private void OnAppending(Batch batch)
+    {
+        if (Node is { Role: NodeRole.Primary } primary)
+        {
+            viewLog.Time.OnOrdered(primary, _clock!, batch.Last);
+        }
+    }
 }
 
 /// <summary>One of two registry activations that share a storage.</summary>

@@ -33,6 +33,9 @@ internal sealed record SimOptions
     /// <summary>The maximum deviation of the rate of a node's clock from virtual time.</summary>
     public double MaxDrift { get; init; } = SimClock.MaxDrift;
 
+    /// <summary>True if the nodes start with right wall clocks. Otherwise <see cref="SimTime"/> chooses.</summary>
+    public bool AreClocksRight { get; init; }
+
     /// <summary>The pause of a watcher before each page. A page holds only a few changes.</summary>
     public TimeSpan WatcherPause { get; init; } = TimeSpan.FromMilliseconds(20);
 

@@ -37,6 +37,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     /// <summary>Called when the content of this store becomes the start of a timeline.</summary>
     public Action<Guid, MemoryStore>? TimelineStarted { get; init; }
 
+    /// <summary>Called with each batch that the node begins to append.</summary>
+    public Action<Batch>? Appending { get; init; }
+
     /// <summary>The stores that the node has set aside.</summary>
     public required SimQuarantine Stores { get; init; }
 
@@ -85,8 +88,10 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
             return true;
         });
 
-    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
-        EnqueueAsync(
+    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch)
+    {
+        Appending?.Invoke(batch);
+        return EnqueueAsync(
             store =>
             {
                 ValueTask<AppendResult> result = store.AppendAsync(epoch, batch);
@@ -95,6 +100,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
             },
             bytes: batch.CountBytes()
         );
+    }
 
     public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
         EnqueueAsync(store => store.ReconcileLogAsync(epoch, epochs, end));

@@ -5,14 +5,10 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Simulation.Harness;
 
-/// <summary>
-/// Records when each view was stored, and the wall clock of each process. Wall clocks differ by hours, so only the
-/// clock of the primary at that time can decide whether a value had expired.
-/// </summary>
-internal sealed class SimViewLog(Pump pump, bool canLoseStores)
+/// <summary>Records when each view was stored, and so which primary decided whether a value had expired.</summary>
+internal sealed class SimViewLog(Pump pump, SimTime clocks, bool canLoseStores)
 {
     private readonly List<(long At, MasterView View)> _views = [];
-    private readonly Dictionary<MasterId, SimClock> _clocks = [];
     private readonly List<Era> _eras = [new Era(long.MinValue, 0, Guid.Empty)];
 
     /// <summary>The eras in order. The first one has no start.</summary>
@@ -20,7 +16,7 @@ internal sealed class SimViewLog(Pump pump, bool canLoseStores)
 
     public Era Current => _eras[^1];
 
-    public void Add(MasterId process, SimClock clock) => _clocks[process] = clock;
+    public SimTime Time => clocks;
 
     /// <summary>Records a view. A view of another timeline starts a new era if the run can lose stores.</summary>
     /// <param name="view">The view.</param>
@@ -38,6 +34,7 @@ internal sealed class SimViewLog(Pump pump, bool canLoseStores)
         }
 
         _views.Add((pump.Now, view));
+        clocks.OnView(view);
     }
 
     /// <summary>Records the content with which the first primary of a timeline starts.</summary>
@@ -52,10 +49,10 @@ internal sealed class SimViewLog(Pump pump, bool canLoseStores)
     public Era EraAt(long time) => _eras.FindLast(era => era.From <= time)!;
 
     /// <summary>
-    /// Returns the wall clock that decides whether a version had expired at a virtual time. Returns null unless the
-    /// primary that wrote it remained the primary until <paramref name="until"/> and its wall clock did not jump.
+    /// Returns the clock that decides whether a version had expired at a virtual time. Returns null unless the
+    /// primary that wrote it remained the primary until <paramref name="until"/> and its time did not jump.
     /// </summary>
-    public SimClock? FindPrimaryClock(LogPosition version, long time, long until)
+    public PrimaryClock? FindPrimaryClock(LogPosition version, long time, long until)
     {
         int first = _views.FindIndex(entry => entry.View.Epoch == version.Epoch);
         if (first < 0)
@@ -68,13 +65,7 @@ internal sealed class SimViewLog(Pump pump, bool canLoseStores)
             .Skip(first)
             .TakeWhile(entry => entry.At <= until)
             .All(entry => entry.View.Primary == view.Primary);
-        return
-            time >= since
-            && remained
-            && _clocks.GetValueOrDefault(view.Primary) is { } clock
-            && !clock.WasSetBetween(since, until)
-            ? clock
-            : null;
+        return time >= since && remained ? clocks.Find(view.Primary, version, until) : null;
     }
 
     // Includes pending batches, because a new primary takes over its whole log.

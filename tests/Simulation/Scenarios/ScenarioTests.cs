@@ -165,27 +165,6 @@ public sealed class ScenarioTests
     }
 
     [Fact]
-    public void Of_two_equal_logs_the_one_with_the_right_clock_is_elected()
-    {
-        Put("key", 1);
-        _cluster.RunFor(SettlingTime);
-        SimNode[] masters = [.. _cluster.Masters.OrderBy(static master => master.Name, StringComparer.Ordinal)];
-        Kill(masters);
-        Array.ForEach(masters, _cluster.StartIfDown);
-
-        // Each process starts with a random wall clock.
-        foreach (SimNode node in _cluster.Nodes)
-        {
-            node.JumpWallClock(masters[1].Clock.GetUtcNow() - node.Clock.GetUtcNow());
-        }
-
-        masters[0].JumpWallClock(TimeSpan.FromHours(1));
-        _cluster.RunFor(SettlingTime);
-
-        Assert.Equal(masters[1].Name, View.Primary.Name);
-    }
-
-    [Fact]
     public void A_stopping_primary_leaves_the_in_sync_set_first()
     {
         Put("key", 1);
@@ -298,6 +277,7 @@ public sealed class ScenarioTests
         Assert.True(
             Call(secondary, node => node.Admin.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).IsDone
         );
+        _cluster.RunFor(SettlingTime); // it waits for the clocks of the other voters
         Assert.Equal(3, Get("key", secondary));
 
         Assert.Equal(RefusalCode.Gone, Changes(secondary.Name, within).Refusal?.Code);
@@ -574,6 +554,8 @@ public sealed class ScenarioTests
         fresh.LoseDisk();
         _cluster.StartIfDown(fresh);
         _cluster.RunFor(SettlingTime);
+        Write("elects", 1);
+        _cluster.RunFor(SettlingTime); // it waits for the clocks of the other voters
         Put("new", 2);
 
         Array.ForEach(masters, _cluster.StartIfDown);

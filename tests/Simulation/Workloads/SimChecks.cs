@@ -147,7 +147,7 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
 
         bool mayHaveExpired =
             viewLog.FindPrimaryClock(version, read.Ended, read.Ended) is not { } clock
-            || clock.WallAt(read.Ended) >= expiresAt
+            || clock.LatestAt(read.Ended) >= expiresAt
             || history
                 .Attempts[read.Key]
                 .Exists(attempt =>
@@ -165,7 +165,7 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         {
             ExpiryChecks++;
             pump.Require(
-                clock.WallAt(time) < expiresAt,
+                clock.EarliestAt(time) < expiresAt,
                 $"{Describe(read)}; by the primary's clock it had expired at {TimeSpan.FromTicks(time)}"
             );
         }

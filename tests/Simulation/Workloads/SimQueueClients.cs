@@ -106,8 +106,7 @@ internal sealed class SimQueueClients(
         }
     }
 
-    // The wall clocks differ by hours. So an unacked pop can be due at once at another primary, or after a clock is
-    // set.
+    // If most wall clocks are wrong, an unacked pop can be due at once at another primary, or after a jump.
     private bool MayHaveUnackedPop(SimRequest pop)
     {
         Entry? unacked = unackedPops.EntriesOf(pop).LastOrDefault(static entry => !entry.IsTombstone);

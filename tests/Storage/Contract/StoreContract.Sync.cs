@@ -265,18 +265,20 @@ public abstract partial class StoreContract
         Assert.Equal(new LogPosition(2, 9), Store.State.Last);
     }
 
-    [Fact]
-    public async Task The_age_of_a_synced_tombstone_counts_from_the_sync()
+    [Theory]
+    [InlineData(null)]
+    [InlineData(2)]
+    [InlineData(-2)]
+    public async Task The_age_of_a_synced_tombstone_counts_from_the_sync(int? hoursThatPrimaryIsAhead)
     {
         Time.Advance(TimeSpan.FromHours(1));
-        DateTimeOffset taken = Time.GetUtcNow();
+        DateTimeOffset? readAt = hoursThatPrimaryIsAhead is { } hours ? Time.GetUtcNow().AddHours(hours) : null;
+        DateTimeOffset taken = readAt ?? Time.GetUtcNow();
         await Store.StartSyncAsync(1, SyncKind.Full, Timeline);
-        await Store.WritePageAsync(
-            1,
-            null,
-            Page(9, more: false, Applied("a", 1) with { Value = null }, Applied("c", 4))
-        );
-        await Store.WriteChangesAsync(1, Changes(9, true, 9, Applied("b", 9) with { Value = null }));
+        KeyPage page = Page(9, more: false, Applied("a", 1) with { Value = null }, Applied("c", 4));
+        await Store.WritePageAsync(1, null, page with { ReadAt = readAt });
+        ChangePage changes = Changes(9, true, 9, Applied("b", 9) with { Value = null });
+        await Store.WriteChangesAsync(1, changes with { ReadAt = readAt });
 
         await Store.CollectTombstonesAsync(taken, long.MaxValue);
         Assert.Equal(3, (await ContentAsync(Store)).Length);

@@ -256,7 +256,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     // Returns the in-sync masters whose stores have not replied, and a master with a restart grace.
     private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> repliedStoreIds)
     {
-        DateTimeOffset now = context.UtcNow;
+        DateTimeOffset now = context.Time.GetUtcNow();
         if (view is null)
         {
             return FrozenDictionary<Guid, MissingMaster>.Empty;

@@ -178,7 +178,7 @@ internal sealed class StatusReporter(
                 context.Settings.Url,
                 context.Settings.Version,
                 warnings.Count > 0 ? [.. warnings] : null,
-                context.UtcNow,
+                context.Time.GetUtcNow(),
                 store.RecentFreeBytes,
                 state.LiveBytes,
                 state.Entries,

@@ -156,6 +156,13 @@ internal sealed class InvalidationPoller(
                 return false;
             }
 
+            // After a pause of this process, the time in the reply can be of any age.
+            TimeSpan roundTrip = sentAt.Age(context.Time);
+            if (reply.PrimaryClock is { } clock && roundTrip <= ReplyTimeout)
+            {
+                context.Clock.Set(clock, context.Timestamp, maxLag: roundTrip);
+            }
+
             if (isSecondary)
             {
                 return await roleManager.Replication.OnInvalidationsAsync(view, reply, sentAt);

@@ -136,7 +136,7 @@ internal sealed class KeyLister(NodeContext context, RoleManager roleManager)
         KeySlice replicated;
         if (source.IsFromStore)
         {
-            replicated = await ScanStoreAsync(after, source.ReadPrimaryClock(context.Time));
+            replicated = await ScanStoreAsync(after, source.ReadClock(context.Clock));
         }
         else
         {

@@ -130,9 +130,9 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         StoreState before
     ) => ToResult(key, await read, source, before);
 
-    // Expiry times are by the primary's clock. Returns null if this node has no estimate of that clock.
+    // Returns null if this node does not know the cluster's time.
     private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) =>
-        expiresAt - source.ReadPrimaryClock(context.Time);
+        expiresAt - source.ReadClock(context.Clock);
 
     // Returns whether a key that the store lacks does not exist. `before` is the store's state before the read.
     private bool IsAbsent(string key, StoreState before)

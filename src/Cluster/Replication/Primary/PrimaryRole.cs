@@ -30,6 +30,7 @@ internal sealed class PrimaryRole
     private readonly BatchEvaluator _evaluator;
     private readonly ExpirySweep _expiry;
     private readonly DeferredTaskRunner _tasks;
+    private readonly ClockVote _clockVote;
     private readonly WriteLoop _writes;
     private readonly long _createdAt;
 
@@ -77,6 +78,7 @@ internal sealed class PrimaryRole
         _tasks = new DeferredTaskRunner(context, State, WriteScheduler, requeueClock);
 
         // The write loop.
+        _clockVote = new ClockVote(context, State);
         Handover = new Handover(context, State, _log, registry, Watchers);
         _evaluator = new BatchEvaluator(context, State, _log, OtherMaster, Broker, Handover);
         var eviction = new Eviction(context);
@@ -145,7 +147,8 @@ internal sealed class PrimaryRole
         // The view must be entered before the write loop starts, because entering makes the secondary the synchronous
         // replica. Otherwise the loop would commit the pending batches of earlier primaries without the secondary.
         Enter(State.View);
-        _context.Supervise(_writes.RunAsync());
+        _context.Supervise(WriteAsync());
+        _context.Supervise(_clockVote.RunAsync());
         _context.Supervise(_expiry.RunAsync());
         _context.Supervise(IdempotencyExpiry.RunAsync());
         foreach (TaskKind kind in Enum.GetValues<TaskKind>().Except([TaskKind.None]))
@@ -205,6 +208,12 @@ internal sealed class PrimaryRole
 
     private static PrimaryProblems ProblemIf(bool condition, PrimaryProblems problem) =>
         condition ? problem : PrimaryProblems.None;
+
+    private async Task WriteAsync()
+    {
+        await _clockVote.StartAsync();
+        await _writes.RunAsync();
+    }
 
     private void WakeWrites() => _writes.Wake();
 

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model;
@@ -138,11 +137,7 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         if (isCurrent)
         {
             roleManager.ResetChangesIfBehind(committed);
-            FreshnessTimestamp currentAsOf = pollSentAt.Minus(reply.Page.Age, context.Time);
-            PrimaryClockEstimate? estimate = reply.PrimaryClock is { } clock
-                ? new PrimaryClockEstimate(clock, pollSentAt)
-                : null;
-            roleManager.ReadSourceTracker.SetFreshAsOf(currentAsOf, estimate);
+            roleManager.ReadSourceTracker.SetFreshAsOf(pollSentAt.Minus(reply.Page.Age, context.Time));
         }
 
         return isCurrent;

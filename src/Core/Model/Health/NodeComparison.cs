@@ -32,19 +32,6 @@ internal static class NodeComparison
             .Concat(WarnOfOnlyVoter(all));
     }
 
-    /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
-    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all)
-    {
-        PingReply? medianNode = FindMedianClock([.. all]);
-        if (medianNode is null)
-        {
-            return false;
-        }
-
-        TimeSpan offset = node.Details.Clock - medianNode.Details.Clock;
-        return offset.Duration() > MaxClockOffset;
-    }
-
     private static IEnumerable<string> WarningsOf(
         PingReply node,
         PingReply medianNode,
@@ -68,8 +55,7 @@ internal static class NodeComparison
     }
 
     // Returns the node with the median clock. With an even number of nodes, it takes the earlier of the two middle
-    // clocks. So of two clocks that differ, the one that is ahead counts as wrong. A clock that is ahead is the more
-    // harmful one, because a primary with such a clock would delete keys before they expire.
+    // clocks. So of two clocks that differ, the one that is ahead counts as wrong.
     private static PingReply? FindMedianClock(IReadOnlyCollection<PingReply> all) =>
         all.OrderBy(static node => node.Details.Clock).ElementAtOrDefault((all.Count - 1) / 2);
 
@@ -81,7 +67,7 @@ internal static class NodeComparison
             string seconds = offset.Duration().TotalSeconds.ToString("N0", CultureInfo.InvariantCulture);
             string direction = offset > TimeSpan.Zero ? "ahead of" : "behind";
             yield return $"its clock is {seconds} s {direction} that of {medianNode.Id.Name}, "
-                + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
+                + "so a second fault could make keys expire at the wrong time; synchronize the clocks";
         }
 
         // A sync replaces the node's own data, so node.Details.LiveBytes counts as room for the primary's data.

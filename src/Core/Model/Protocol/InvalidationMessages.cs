@@ -56,7 +56,7 @@ public sealed record InvalidationRequest(
 /// <summary>The reply to an <see cref="InvalidationRequest"/>.</summary>
 /// <param name="View">The primary's view.</param>
 /// <param name="Page">The changes.</param>
-/// <param name="PrimaryClock">The primary's wall clock, for expiry times.</param>
+/// <param name="PrimaryClock">The cluster's time, as the primary keeps it.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]
 public sealed record InvalidationReply(
     [property: Id(0)] MasterView View,

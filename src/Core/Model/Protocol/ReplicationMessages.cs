@@ -28,7 +28,7 @@ public sealed record WriteReply([property: Id(0)] WriteResult Result, [property:
 /// <param name="Before">The end of the log before this batch.</param>
 /// <param name="Entries">One or more entries, with the batch's epoch and consecutive sequences.</param>
 /// <param name="OrderedAt">
-/// The primary's wall clock when it ordered the batch. The age of the batch's tombstones counts from this time.
+/// The cluster's time when the primary ordered the batch. The age of the batch's tombstones counts from this time.
 /// </param>
 /// <param name="Messages">
 /// The keyspace events of its commands, followed by their messages. They are never persisted, so they are unknown

@@ -350,12 +350,14 @@ public sealed record LocalKeysPage(IReadOnlyList<string> Keys, bool HasMore);
 /// <param name="HasMore">True if there may be keys after the last one.</param>
 /// <param name="Applied">The applied position at the time of the scan.</param>
 /// <param name="CompactedThrough"><see cref="StoreState.CompactedThrough"/> at that time.</param>
+/// <param name="ReadAt">The cluster's time, from which a learner counts the age of the tombstones.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keypage")]
 public sealed record KeyPage(
     [property: Id(0)] ImmutableArray<Entry> Entries,
     [property: Id(1)] bool HasMore,
     [property: Id(2)] LogPosition Applied,
-    [property: Id(3)] long CompactedThrough
+    [property: Id(3)] long CompactedThrough,
+    [property: Id(4)] DateTimeOffset? ReadAt = null
 )
 {
     /// <summary>Returns the last key of the page, or <paramref name="after"/> if the page is empty.</summary>
@@ -375,6 +377,7 @@ public sealed record KeyPage(
 /// <param name="ShortIdempotencyExpiredThrough">
 /// The corresponding sequence for <see cref="StoreState.ShortIdempotency"/>.
 /// </param>
+/// <param name="ReadAt">See <see cref="KeyPage.ReadAt"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changepage")]
 public sealed record ChangePage(
     [property: Id(0)] ImmutableArray<Entry> Entries,
@@ -384,7 +387,8 @@ public sealed record ChangePage(
     [property: Id(4)] EpochHistory Epochs,
     [property: Id(5)] long CompactedThrough,
     [property: Id(6)] long IdempotencyExpiredThrough = 0,
-    [property: Id(7)] long ShortIdempotencyExpiredThrough = 0
+    [property: Id(7)] long ShortIdempotencyExpiredThrough = 0,
+    [property: Id(8)] DateTimeOffset? ReadAt = null
 );
 
 /// <summary>A row of the change index: a key and the sequence of its latest change.</summary>

@@ -40,6 +40,10 @@ public sealed class StrongReadTests : IAsyncLifetime
         );
 
         _node = CreateNode();
+        _pair.OnPing = _ => new PingReply(_pair.Primary, null, 0, default, default, 0, false, null, NodeRole.Cache)
+        {
+            Details = new NodeDetails(Clock: _time.GetUtcNow()),
+        };
         _pair.OnConfirm = _ =>
         {
             if (!_isHeld)

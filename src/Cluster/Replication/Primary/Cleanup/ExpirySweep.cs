@@ -6,9 +6,7 @@ using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary.Cleanup;
 
-/// <summary>
-/// Replaces expired entries by tombstones. The primary's clock alone decides what has expired. Node scheduler only.
-/// </summary>
+/// <summary>Replaces the entries that have expired by the cluster's time with tombstones. Node scheduler only.</summary>
 internal sealed class ExpirySweep(NodeContext context, PrimaryState primary, WriteScheduler writeScheduler)
 {
     /// <summary>The pause after a search that has found no more work.</summary>
@@ -40,8 +38,7 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryState primary, Wri
 
     /// <summary>
     /// Writes tombstones for those of the keys that have expired. Returns false if that has failed. A strong read must
-    /// do this before it reports such a key as absent. Otherwise a later primary with a slower clock could return the
-    /// key again.
+    /// do this before it reports such a key as absent. Otherwise the key could return if the time is set back.
     /// </summary>
     public async Task<bool> ExpireAsync(IEnumerable<string> keys)
     {

@@ -24,7 +24,7 @@ internal sealed class RequeueClock(
     // A longer time between two readings was a pause of this process, or a wait for the write loop.
     private static readonly TimeSpan MaxStep = 2 * ExpirySweep.Period;
 
-    // The wall clock at some values of _acceptingTime, the oldest first.
+    // The cluster's time at some values of _acceptingTime, the oldest first.
     private readonly Queue<(TimeSpan AcceptingTime, DateTimeOffset Now)> _checkpoints = new();
     private TimeSpan _acceptingTime;
     private TimeSpan _lastCheckpoint = -MaxStep;

@@ -226,7 +226,8 @@ internal sealed class ReplicaProgress(
         // applied sequence at which the first page was read.
         KeepTombstonesAfter = request.After is null ? context.State.Applied.Sequence : request.FirstSequence;
         var scan = new KeyScan(request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
-        return await context.Store.ScanAsync(scan);
+        KeyPage page = await context.Store.ScanAsync(scan);
+        return page with { ReadAt = context.UtcNow };
     }
 
     public async Task<Reply<ChangePage>> ReadChangesAsync(SyncChangesRequest request)
@@ -246,7 +247,7 @@ internal sealed class ReplicaProgress(
         ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
 
         // Checked again, because tombstones may have been purged during the read.
-        return request.Since < page.CompactedThrough ? Compacted : page;
+        return request.Since < page.CompactedThrough ? Compacted : page with { ReadAt = context.UtcNow };
     }
 
     /// <summary>

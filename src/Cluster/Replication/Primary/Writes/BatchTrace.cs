@@ -10,7 +10,7 @@ namespace Diststore.Cluster.Replication.Primary.Writes;
 /// </summary>
 internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes)
 {
-    private readonly DateTimeOffset _orderedAt = context.UtcNow;
+    private readonly DateTimeOffset _orderedAt = context.Time.GetUtcNow();
     private DateTimeOffset? _persistedAt;
     private DateTimeOffset? _persistedByOtherAt;
 
@@ -18,9 +18,9 @@ internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> 
     public static BatchTrace? Start(NodeContext context, IEnumerable<WaitingWrite> writes) =>
         writes.Any(static write => write.Trace is not null) ? new BatchTrace(context, writes) : null;
 
-    public void OnPersisted() => _persistedAt = context.UtcNow;
+    public void OnPersisted() => _persistedAt = context.Time.GetUtcNow();
 
-    public void OnPersistedByOther() => _persistedByOtherAt ??= context.UtcNow;
+    public void OnPersistedByOther() => _persistedByOtherAt ??= context.Time.GetUtcNow();
 
     /// <summary>Adds the steps to the traces, after the batch was applied.</summary>
     /// <param name="otherMaster">
@@ -28,7 +28,7 @@ internal sealed class BatchTrace(NodeContext context, IEnumerable<WaitingWrite> 
     /// </param>
     public void End(string? otherMaster)
     {
-        DateTimeOffset now = context.UtcNow;
+        DateTimeOffset now = context.Time.GetUtcNow();
         string self = context.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
 
