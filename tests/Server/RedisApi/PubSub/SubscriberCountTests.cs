@@ -1,7 +1,6 @@
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
-using Diststore.Core.Model.Protocol;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
