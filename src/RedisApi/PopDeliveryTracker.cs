@@ -1,5 +1,8 @@
 using System.Net.Sockets;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Commands;
+using Diststore.Redis;
+using Diststore.Redis.Commands;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Calls;
@@ -29,46 +32,68 @@ internal sealed class PopDeliveryTracker(
     StallMonitor stalls
 )
 {
+    // A client that has sent input this recently is not on a machine that has restarted.
+    private static readonly TimeSpan RecentInput = TimeSpan.FromSeconds(1);
+
+    private readonly List<PendingAck> _unsentAcks = []; // of the replies that are not being sent yet
     private readonly Queue<PendingAck> _pendingAcks = new(); // of the replies that were sent, the oldest first
-    private TaskCompletionSource<bool>? _nextSendResult; // for the replies that are not being sent yet
+    private readonly TaskCompletionSource<bool> _isReset = new(); // completes at the end of the connection
     private Task _checking = Task.CompletedTask; // ends when all replies that were sent have their result
     private long _inputs; // how often bytes have arrived
+    private long _lastInputAt;
+    private long _groupPopsBeforeInput; // GroupPops.Total at that time
     private long? _lastPopAt; // when the last blocking command began, or sent its elements
     private long? _previousPopAt; // the same for the blocking command before it
 
-    // The event at which a pending ack is decided: the pop is then acknowledged or requeued.
-    private enum AckTrigger
-    {
-        Time,
-        NextPop,
-        ClosedByClient,
-        ClosedByServer,
-        NotArrived,
-    }
-
     private TimeProvider Time => session.Services.Cluster.Time;
 
-    /// <summary>Returns whether the client takes over the replies of the next send.</summary>
-    public Task<bool> ConfirmAsync()
+    /// <summary>Returns whether the client takes over the elements of a reply, which is part of the next send.</summary>
+    public async Task<bool> ConfirmAsync(byte[] reply)
     {
-        _nextSendResult ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
-        return _nextSendResult.Task;
+        var ack = new PendingAck(session.Settings.Database, reply);
+        GroupPops pops = session.Group.Pops;
+        _unsentAcks.Add(ack);
+        pops.Add(ack);
+        bool isDelivered = await ack.IsDelivered.Task;
+        pops.Remove(ack);
+        return isDelivered;
     }
 
     /// <summary>Called when a send begins. Its task ends when the transport has taken all bytes.</summary>
     public void OnSending(Task sending)
     {
-        if (_nextSendResult is not null)
+        foreach (PendingAck ack in _unsentAcks)
         {
-            var ack = new PendingAck(_inputs, new(TaskCreationOptions.RunContinuationsAsynchronously));
+            ack.InputsBefore = _inputs;
             _pendingAcks.Enqueue(ack);
-            _checking = CheckAsync(sending, ack, _nextSendResult, _checking);
-            _nextSendResult = null;
+            _checking = CheckAsync(sending, ack, _checking);
         }
+
+        _unsentAcks.Clear();
     }
 
     /// <summary>Called when bytes arrive from the client.</summary>
-    public void OnInput() => _inputs++;
+    public void OnInput()
+    {
+        _inputs++;
+        _lastInputAt = session.ReceivedAt;
+        _groupPopsBeforeInput = session.Group.Pops.Total;
+    }
+
+    /// <summary>
+    /// Called when a command has ended. A successful write <i>settles</i> the earlier pops whose elements its client
+    /// evidently has. Otherwise a failure would add a permit to a semaphore, or bring a deleted key back.
+    /// </summary>
+    public void OnFinished(QueuedCommand command)
+    {
+        if (_groupPopsBeforeInput > 0 && command is { Result.Status: CommandStatus.Ok, Data: { IsQuery: false } data })
+        {
+            foreach (ClientCommand write in (data.QueuedCommands ?? [data]).Where(static one => !one.IsQuery))
+            {
+                Settle(write);
+            }
+        }
+    }
 
     /// <summary>
     /// Called when a blocking command begins. Triggers the acks of the replies that were sent before the client's
@@ -80,35 +105,56 @@ internal sealed class PopDeliveryTracker(
         _lastPopAt = Time.GetTimestamp();
         while (_pendingAcks.TryPeek(out PendingAck? ack) && ack.InputsBefore < _inputs)
         {
-            _pendingAcks.Dequeue().Trigger.SetResult(AckTrigger.NextPop);
+            _pendingAcks.Dequeue().Trigger.TrySetResult(AckTrigger.NextPop);
         }
     }
 
     /// <summary>Waits for all results. The socket must stay open until then.</summary>
     /// <param name="isClosedByServer">True if this process has ended the connection, and not the client.</param>
-    public Task EndAsync(bool isClosedByServer)
+    /// <param name="isReset">True if the client has reset the connection, without a FIN before.</param>
+    public Task EndAsync(bool isClosedByServer, bool isReset)
     {
-        _nextSendResult?.SetResult(false);
+        _isReset.SetResult(isReset);
+        _unsentAcks.ForEach(static ack => ack.IsDelivered.SetResult(false));
         while (_pendingAcks.TryDequeue(out PendingAck? ack))
         {
-            ack.Trigger.SetResult(isClosedByServer ? AckTrigger.ClosedByServer : AckTrigger.ClosedByClient);
+            ack.Trigger.TrySetResult(isClosedByServer ? AckTrigger.ClosedByServer : AckTrigger.ClosedByClient);
         }
 
         return _checking;
     }
 
-    private async Task CheckAsync(Task sending, PendingAck ack, TaskCompletionSource<bool> result, Task earlier)
+    // Any write of this connection settles its pops of that key. A push of the same element also settles the pop of
+    // another connection of the group, as in a pool. Each element of a push settles only one pop.
+    private void Settle(ClientCommand write)
+    {
+        int settled = _pendingAcks.Count(ack =>
+            ack.InputsBefore < _inputs
+            && write.Keys.Contains(ack.Taken.Key)
+            && ack.Trigger.TrySetResult(AckTrigger.Settled)
+        );
+        if (DataCommands.Table.Find(write.Arguments)?.Name is "lpush" or "rpush")
+        {
+            foreach (byte[] element in write.Arguments.Skip(2 + settled))
+            {
+                session.Group.Pops.SettleOne(write.Keys[0], element, _groupPopsBeforeInput);
+            }
+        }
+    }
+
+    private async Task CheckAsync(Task sending, PendingAck ack, Task earlier)
     {
         long popAt = Time.GetTimestamp();
         long previousPopAt = _previousPopAt ?? popAt;
         _lastPopAt = popAt;
         ClientGroup group = session.Group;
+        bool isPrompt = Time.GetElapsedTime(_lastInputAt) < RecentInput;
         await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync();
+        bool hasArrived = sending.IsCompletedSuccessfully && await WaitForArrivalAsync(isPrompt);
         AckTrigger trigger = hasArrived
             ? await WaitForTriggerAsync(ack.Trigger.Task, group, popAt)
             : AckTrigger.NotArrived;
-        result.SetResult(!MustRequeue(trigger, group, popAt, previousPopAt));
+        ack.IsDelivered.SetResult(!MustRequeue(trigger, group, popAt, previousPopAt));
         await earlier;
     }
 
@@ -133,6 +179,7 @@ internal sealed class PopDeliveryTracker(
         {
             // The worker asks for more, so it still works. Only a failure of this connection since the reply counts.
             AckTrigger.NextPop => session.LastFailure.Age(Time) <= Time.GetElapsedTime(popAt),
+            AckTrigger.Settled => false,
             AckTrigger.Time => HasFailed(group, popAt),
 
             // A busy worker notices a failure only after its previous job. It then closes without reading the reply.
@@ -150,7 +197,7 @@ internal sealed class PopDeliveryTracker(
         failure.Age(Time) < Time.GetElapsedTime(popAt) + WaitTimes.PopLookBack;
 
     // Returns whether the client's machine has all that was sent so far.
-    private async Task<bool> WaitForArrivalAsync()
+    private async Task<bool> WaitForArrivalAsync(bool isPrompt)
     {
         long sentBytes = stats.SentBytes;
         bool wasOpenAfterSend = !connection.ConnectionClosed.IsCancellationRequested;
@@ -164,10 +211,11 @@ internal sealed class PopDeliveryTracker(
                 return wasOpenAfterSend;
             }
 
-            // Input after the reply carries the acknowledgement, so a later reset, as from Jedis, is harmless.
+            // Jedis closes by a reset, which can overtake the delayed acknowledgement of a reply that it has read. But
+            // a machine that has restarted also answers with a reset, and so does a client that had already closed.
             if (acked >= sentBytes || tcp.IsClosed)
             {
-                return acked >= sentBytes;
+                return acked >= sentBytes || (isPrompt && tcp.SentBytes >= sentBytes && await _isReset.Task);
             }
 
             progressAt = acked > ackedBefore ? Time.GetTimestamp() : progressAt;
@@ -177,7 +225,4 @@ internal sealed class PopDeliveryTracker(
         connection.Abort(); // otherwise the client could still get an element that was requeued
         return false;
     }
-
-    // The ack for the replies of one send.
-    private sealed record PendingAck(long InputsBefore, TaskCompletionSource<AckTrigger> Trigger);
 }

@@ -42,6 +42,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private TokenPrincipal? _principal; // null if the client has no access token
     private CancellationTokenRegistration _onRevoked; // aborts the connection if that token is revoked
     private bool _isAborted; // true if this process has aborted the connection
+    private bool _isReset; // true if the client has reset it
     private bool _hasInputEnded; // true if the client sends no more, or the host is stopping
     private volatile bool _hasOutputEnded; // true if the write loop has found that the client has gone
     private bool _isSubscriber; // true while ConnectionLimit counts this client as a subscriber
@@ -108,6 +109,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
             // The client has gone, or the connection was aborted: at a limit, or because its access token was revoked.
+            _isReset = exception is ConnectionResetException;
             _isAborted = exception is OperationCanceledException;
             if (_isAborted)
             {
@@ -131,7 +133,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         // During a stop, a close can also come from a proxy, or from a worker that has lost another connection.
         bool isStopping = Services.Pops.Stopping.IsCancellationRequested;
-        await _popDeliveryTracker.EndAsync(isClosedByServer: _isAborted || isStopping);
+        await _popDeliveryTracker.EndAsync(isClosedByServer: _isAborted || isStopping, _isReset);
         if (_stopping.IsCancellationRequested)
         {
             // The process must not exit before the last ack is sent. Otherwise the primary would requeue a finished
@@ -175,8 +177,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return _isSubscriber;
     }
 
-    public void Report(QueuedCommand command) =>
+    public void Report(QueuedCommand command)
+    {
+        _popDeliveryTracker.OnFinished(command);
         _connectionServices.Reporter.Report(_session, _principal, _tracked.Stats, command);
+    }
 
     public async Task<bool> WaitAsync(Task task)
     {
@@ -200,7 +205,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return hasRoom && !_hasInputEnded && !_stopping.IsCancellationRequested;
     }
 
-    public Task<bool> ConfirmRepliesAsync() => _popDeliveryTracker.ConfirmAsync();
+    public Task<bool> ConfirmPopAsync(byte[] reply) => _popDeliveryTracker.ConfirmAsync(reply);
 
     public void OnBlockingCommand() => _popDeliveryTracker.OnBlockingCommand();
 

@@ -7,11 +7,14 @@ namespace Diststore.RedisApi;
 /// <param name="AckedBytes">
 /// The sent bytes that the other machine has acknowledged; null if the kernel does not count them, as in gVisor.
 /// </param>
-internal readonly record struct TcpInfo(byte State, long? AckedBytes)
+/// <param name="SentBytes">The bytes that have left the socket, without repetitions; 0 before Linux 4.19.</param>
+internal readonly record struct TcpInfo(byte State, long? AckedBytes, long SentBytes = 0)
 {
     private const int Option = 11;
     private const int BytesAckedOffset = 120;
     private const int BytesReceivedOffset = 128;
+    private const int BytesSentOffset = 200;
+    private const int BytesRetransmittedOffset = 208;
     private const byte EstablishedState = 1;
     private const byte ClosedState = 7;
 
@@ -29,7 +32,7 @@ internal readonly record struct TcpInfo(byte State, long? AckedBytes)
             return null;
         }
 
-        Span<byte> info = stackalloc byte[BytesReceivedOffset + sizeof(long)];
+        Span<byte> info = stackalloc byte[BytesRetransmittedOffset + sizeof(long)];
         try
         {
             socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, Option, info);
@@ -44,6 +47,8 @@ internal readonly record struct TcpInfo(byte State, long? AckedBytes)
         }
 
         bool hasCounters = BitConverter.ToInt64(info[BytesReceivedOffset..]) > 0;
-        return new TcpInfo(info[0], hasCounters ? BitConverter.ToInt64(info[BytesAckedOffset..]) : null);
+        long sent =
+            BitConverter.ToInt64(info[BytesSentOffset..]) - BitConverter.ToInt64(info[BytesRetransmittedOffset..]);
+        return new TcpInfo(info[0], hasCounters ? BitConverter.ToInt64(info[BytesAckedOffset..]) : null, sent);
     }
 }

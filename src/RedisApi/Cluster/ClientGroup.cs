@@ -23,6 +23,8 @@ internal sealed class ClientGroup
     /// </summary>
     public LastOccurrence LastForcedDisconnect { get; } = new();
 
+    public GroupPops Pops { get; } = new();
+
     /// <summary>
     /// The latest master names for which the connections have asked Sentinel. Most clients ignore the events for other
     /// names.

@@ -58,7 +58,7 @@ internal sealed class BlockingCommand(Session session, BlockSpec spec)
             Task<bool> isDelivered =
                 _result is null || isSilent
                     ? Task.FromResult(_result is not null)
-                    : session.Client.ConfirmRepliesAsync();
+                    : session.Client.ConfirmPopAsync(_result.Value.Reply!);
             session.LastPopAck = Services.Pops.AckOrRequeueAsync(_popId, isDelivered, Time.GetElapsedTime(_attemptAt));
         }
 

@@ -41,7 +41,7 @@ internal interface IClient
     /// </summary>
     bool TryBecomeSubscriber();
 
-    /// <summary>Reports a finished command to the stats and the logs.</summary>
+    /// <summary>Reports a finished command to the stats, the logs and the pending pops.</summary>
     void Report(QueuedCommand command);
 
     /// <summary>
@@ -51,10 +51,10 @@ internal interface IClient
     Task<bool> WaitAsync(Task task);
 
     /// <summary>
-    /// Returns true when the client has taken over the replies of the next send. Returns false if that stays in doubt.
-    /// See <c>PopDeliveryTracker</c>.
+    /// Returns true when the client has taken over the elements of a pop, whose reply is part of the next send. Returns
+    /// false if that stays in doubt. See <c>PopDeliveryTracker</c>.
     /// </summary>
-    Task<bool> ConfirmRepliesAsync();
+    Task<bool> ConfirmPopAsync(byte[] reply);
 
     /// <summary>Called when a blocking command begins. The client is then done with its earlier pops.</summary>
     void OnBlockingCommand();

@@ -68,7 +68,7 @@ internal sealed class FakeListener : IClient
 
     public Task<bool> WaitAsync(Task task) => throw new NotSupportedException();
 
-    public Task<bool> ConfirmRepliesAsync() => throw new NotSupportedException();
+    public Task<bool> ConfirmPopAsync(byte[] reply) => throw new NotSupportedException();
 
     public void OnBlockingCommand() => throw new NotSupportedException();
 

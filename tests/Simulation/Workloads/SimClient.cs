@@ -71,7 +71,7 @@ internal class SimClient : IClient
         return true;
     }
 
-    public virtual Task<bool> ConfirmRepliesAsync() => Task.FromResult(true);
+    public virtual Task<bool> ConfirmPopAsync(byte[] reply) => Task.FromResult(true);
 
     public void OnBlockingCommand() { }
 }

@@ -87,7 +87,7 @@ internal sealed class SimConnection(Pump pump, SimRedisPort port, Action<SimConn
         return !Gone.Token.IsCancellationRequested;
     }
 
-    public override Task<bool> ConfirmRepliesAsync()
+    public override Task<bool> ConfirmPopAsync(byte[] reply)
     {
         pump.Schedule(TimeSpan.Zero, () => onPopped(this));
         _acknowledgement = new TaskCompletionSource<bool>();
