@@ -101,6 +101,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 }
             }
 
+            _session.Pipelines.OnEnded(); // the group must not wait until the client reads
             while (!Send())
             {
                 await WaitUntilSentAsync();
@@ -120,6 +121,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        _session.Pipelines.OnEnded();
         Services.Sessions.TryRemove(_session.Id, out _);
         _session.StopListening();
         StopCountingAsSubscriber();

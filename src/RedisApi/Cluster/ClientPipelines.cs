@@ -25,8 +25,8 @@ internal interface IPipelineClient
 
 /// <summary>
 /// Sends the pipelines of one connection, and keeps its writes in their order. A write that may still take effect is
-/// fenced before the connection's next write, or, if the client has timed out and closed, before the next write of its
-/// group. Not thread-safe, except for <see cref="OnClosed"/>.
+/// fenced before the connection's next write. If the client has closed, its waiting writes go on while there is a
+/// primary, and the next writes of its group wait for them. Not thread-safe, except for <see cref="OnClosed"/>.
 /// </summary>
 internal sealed class ClientPipelines(
     RedisCalls cluster,
@@ -42,6 +42,12 @@ internal sealed class ClientPipelines(
     // clients.
     private static readonly TimeSpan SlowCommandTime = TimeSpan.FromMilliseconds(5);
 
+    // The primary counts as lost if a probe has no answer at this many checks of a waiting write. Together with the
+    // first check, they take WaitTimes.DisconnectCheckDelay.
+    private const int MaxSilentChecks = 4;
+
+    private readonly TaskCompletionSource _ended = new(); // completes when no further write can begin
+    private volatile bool _isWriting;
     private volatile Task<PipelineOutcome>? _writing; // the write under way
     private volatile Task _fencing = Task.CompletedTask; // of the last write that has ended in doubt
     private long _lastWriteBegan; // a timestamp; volatile
@@ -49,6 +55,9 @@ internal sealed class ClientPipelines(
     private int _abortsInARow;
     private Guid? _reservationId; // set while the transactions of this connection starve
     private bool _isAbandoned; // interlocked
+    private bool _holdsGroupBack; // interlocked
+    private Task _probing = Task.CompletedTask;
+    private int _silentChecks; // once at the maximum, it is reset only by the next write
 
     /// <summary>The blocking command under way, or null. Its attempt ends with its timeout.</summary>
     public Waiter? Blocked { get; set; }
@@ -81,11 +90,14 @@ internal sealed class ClientPipelines(
         }
 
         Volatile.Write(ref _lastWriteBegan, wait.Began);
+        _silentChecks = 0;
+        _isWriting = true;
         Task<PipelineOutcome> writing = WriteInOrderAsync(pipeline, wait, isLarge);
         _writing = writing;
         PipelineOutcome outcome = await writing;
         _fencing = outcome.Fencing ?? _fencing;
         _writing = null;
+        _isWriting = false;
         client.OnAnswered(pipeline, outcome);
         CountAborts(pipeline, outcome.Result?.Results ?? []);
 
@@ -136,27 +148,59 @@ internal sealed class ClientPipelines(
     /// <summary>Called as soon as the connection has closed, because its client may write elsewhere at once.</summary>
     public void OnClosed()
     {
-        Task settled = SettleAsync();
+        bool isWriting = _isWriting;
         TimeSpan waited = cluster.Time.GetElapsedTime(Volatile.Read(ref _lastWriteBegan));
-        if (waited >= WaitTimes.MinClientTimeout || !_fencing.IsCompleted)
-        {
-            writes.Calls.Abandoned.Add(client.Group, settled);
-        }
-
-        if (waited >= WaitTimes.DisconnectCheckDelay && !settled.IsCompleted)
+        if (!_fencing.IsCompleted)
         {
             Abandon();
         }
+        else if (isWriting && waited >= WaitTimes.MinClientTimeout)
+        {
+            HoldGroupBack();
+        }
+
+        // The client has probably timed out.
+        if (isWriting && Blocked is null && waited >= WaitTimes.DisconnectCheckDelay)
+        {
+            client.OnFailure();
+        }
     }
+
+    /// <summary>Called when the connection executes no further command.</summary>
+    public void OnEnded() => _ended.TrySetResult();
 
     public bool HasGivenUp(bool isDelayed)
     {
-        if (isDelayed && client.HasLeft())
+        // Without a primary, the client has probably gone to another process, where nothing waits for this write.
+        bool mustGoOn = _isWriting && Blocked is null && CheckPrimary();
+        if (mustGoOn && client.HasLeft())
+        {
+            HoldGroupBack();
+        }
+        else if (!mustGoOn && isDelayed && client.HasLeft())
         {
             Abandon();
         }
 
         return IsAbandoned || (isDelayed && Blocked?.HasEnded == true);
+    }
+
+    /// <summary>Drops the waiting commands, because the client has left.</summary>
+    public void Abandon()
+    {
+        if (Interlocked.Exchange(ref _isAbandoned, value: true))
+        {
+            return;
+        }
+
+        OnEnded();
+        HoldGroupBack();
+
+        // Workers often leave a blocking command or a read, and lose nothing by that.
+        if (Blocked is null && _isWriting)
+        {
+            client.OnFailure();
+        }
     }
 
     // Returns the time of the pipeline's slow commands.
@@ -193,7 +237,7 @@ internal sealed class ClientPipelines(
     // them could overwrite this one.
     private async Task<PipelineOutcome> WriteInOrderAsync(Command[] pipeline, RequestWait wait, bool isLarge)
     {
-        Task groupWrites = writes.Calls.Abandoned.Of(client.Group); // later, it could include this write
+        Task groupWrites = GroupWrites();
         if (!await wait.UntilAsync(_fencing) || !await wait.UntilAsync(groupWrites))
         {
             return PipelineOutcome.NotDone(wait);
@@ -201,29 +245,50 @@ internal sealed class ClientPipelines(
 
         Guid? reservationId =
             _reservationId is not null && Array.Exists(pipeline, IsWatchedExec) ? _reservationId : null;
-        return await writes.SendAsync(pipeline, wait, isLarge ? default : _writeCost, isLarge, reservationId);
+        return await writes.SendAsync(
+            pipeline,
+            wait,
+            isLarge ? default : _writeCost,
+            isLarge,
+            reservationId,
+            GroupWrites
+        );
     }
 
-    // Completes when each write so far has taken effect, or never will.
+    // Once this connection is among the group's closed ones, it must not wait for them, because it would never end.
+    private Task GroupWrites()
+    {
+        Task groupWrites = writes.Calls.Abandoned.Of(client.Group);
+        return Volatile.Read(ref _holdsGroupBack) ? Task.CompletedTask : groupWrites;
+    }
+
+    // Returns false if the present write has been without a primary. The probe is a read, because a slow disk or a slow
+    // command delays the probes of writes too.
+    private bool CheckPrimary()
+    {
+        _silentChecks++;
+        if (_probing.IsCompleted && _silentChecks <= MaxSilentChecks)
+        {
+            _silentChecks = 0;
+            _probing = cluster.Reads.ProbeAsync();
+        }
+
+        return _silentChecks < MaxSilentChecks && writes.Calls.Outages.LackedPrimaryAt < _lastWriteBegan;
+    }
+
+    private void HoldGroupBack()
+    {
+        if (!Interlocked.Exchange(ref _holdsGroupBack, value: true))
+        {
+            writes.Calls.Abandoned.Add(client.Group, SettleAsync());
+        }
+    }
+
+    // Completes when each write of this connection has taken effect, or never will.
     private async Task SettleAsync()
     {
+        await _ended.Task;
         Task? fencing = _writing is { } writing ? (await writing).Fencing : null;
         await (fencing ?? _fencing);
-    }
-
-    private void Abandon()
-    {
-        if (Interlocked.Exchange(ref _isAbandoned, value: true))
-        {
-            return;
-        }
-
-        writes.Calls.Abandoned.Add(client.Group, SettleAsync());
-
-        // Workers often leave a blocking command or a read, and lose nothing by that.
-        if (Blocked is null && _writing is not null)
-        {
-            client.OnFailure();
-        }
     }
 }

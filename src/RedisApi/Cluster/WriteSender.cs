@@ -59,16 +59,20 @@ internal sealed class WriteSender
     /// <param name="reservationId">
     /// See <see cref="CommandRequest.ReservationId"/>. With an id, the pipeline is sent alone.
     /// </param>
+    /// <param name="earlierWrites">
+    /// Returns the writes that an attempt must not overtake. More can become known while the pipeline waits.
+    /// </param>
     public async Task<PipelineOutcome> SendAsync(
         Command[] pipeline,
         RequestWait wait,
         TimeSpan expectedCost = default,
         bool isLarge = false,
-        Guid? reservationId = null
+        Guid? reservationId = null,
+        Func<Task>? earlierWrites = null
     )
     {
         int lostPrimaries = 0;
-        while (await wait.BeginAttemptAsync())
+        while (await wait.BeginAttemptAsync() && await wait.UntilAsync(earlierWrites?.Invoke() ?? Task.CompletedTask))
         {
             if (isLarge && !await Calls.WaitForPositionAsync(wait))
             {

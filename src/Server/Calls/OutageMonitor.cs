@@ -24,6 +24,9 @@ public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>
     /// <summary>The reason why a probe was refused; null if there is no outage, or no answer yet.</summary>
     public string? Reason => _outage is null ? null : _reason;
 
+    /// <summary>The timestamp of the last probe that has failed, unless the primary was only busy.</summary>
+    public long LackedPrimaryAt { get; private set; } = long.MinValue;
+
     /// <summary>
     /// True if no primary has answered for the failover timeout, or none answers after <see cref="WaitTimes.Drain"/> of
     /// a stop. Requests then fail at once.
@@ -65,6 +68,7 @@ public sealed class OutageMonitor(ClusterCalls cluster, Func<Task<ProbeFailure?>
         {
             since = failure.IsBusy ? cluster.Time.GetTimestamp() : since;
             _outage = new Outage(ended.Task, since);
+            LackedPrimaryAt = failure.IsBusy ? LackedPrimaryAt : cluster.Time.GetTimestamp();
             await Task.Delay(WaitTimes.RetryPause, cluster.Time);
         }
 

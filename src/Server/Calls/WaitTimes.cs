@@ -25,8 +25,8 @@ public sealed record WaitTimes(TimeSpan FailoverTimeout, TimeSpan MaxCommandTime
     public static readonly TimeSpan MinClientTimeout = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// A command that has waited this long is <em>delayed</em>. It then ends if its client has gone. This is not zero,
-    /// because some clients send commands and close at once, or close only their sending side.
+    /// A command that has waited this long is <em>delayed</em>. It can then end if its client has gone. This is not
+    /// zero, because some clients send commands and close at once, or close only their sending side.
     /// </summary>
     public static readonly TimeSpan DisconnectCheckDelay = TimeSpan.FromMilliseconds(500);
 

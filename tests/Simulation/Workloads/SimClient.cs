@@ -42,6 +42,11 @@ internal class SimClient : IClient
             await _dispatcher.ExecuteAsync();
         }
 
+        if (Gone.IsCancellationRequested)
+        {
+            Session.Pipelines.OnEnded();
+        }
+
         Session.HasFailed = false;
         return Session.Replies.Take();
     }

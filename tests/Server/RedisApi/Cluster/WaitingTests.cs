@@ -164,7 +164,6 @@ public sealed class WaitingTests : IAsyncLifetime
     public async Task A_write_that_hangs_gets_UNKNOWN_at_the_timeout_and_fails_a_later_transaction()
     {
         _beforeWrite = static (_, _) => new TaskCompletionSource().Task;
-        _store.RefusesReads = true;
         using Wire client = await _server.ConnectAsync();
         Task<string[]> replies = client.SendAsync("INCR k", "WATCH k", "MULTI", "INCR k", "EXEC");
         await Eventually.TrueAsync(() => _attempts > 2);
@@ -180,8 +179,9 @@ public sealed class WaitingTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_write_under_way_is_cancelled_soon_after_its_client_has_gone()
+    public async Task A_write_to_a_silent_primary_is_cancelled_soon_after_its_client_has_gone()
     {
+        _store.RefusesReads = true;
         var cancelled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _beforeWrite = (_, cancellation) =>
         {
@@ -222,6 +222,49 @@ public sealed class WaitingTests : IAsyncLifetime
 
         await Eventually.TrueAsync(() => !_server.RedisServices.Sessions.ContainsKey(waiting.Id));
         Assert.Equal(":0", await AskAsync("EXISTS old"));
+    }
+
+    [Theory]
+    [InlineData("a large command", true)]
+    [InlineData("a large command", false)]
+    [InlineData("a slow disk", true)]
+    public async Task The_writes_of_a_closed_connection_wait_for_a_live_primary_and_stay_before_newer_ones(
+        string cause,
+        bool isNewerWriteLate
+    )
+    {
+        const int Pushes = 100;
+        var mayWrite = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (cause == "a slow disk")
+        {
+            _beforeWrite = (_, cancellation) => mayWrite.Task.WaitAsync(cancellation);
+        }
+        else
+        {
+            _store.WriteRefusal = new WriteResult(WriteOutcome.Busy, default, Node: "", RefusalText.LargeWriteRuns);
+        }
+
+        using var socket = new TcpClient();
+        await socket.ConnectAsync(IPAddress.Loopback, _server.Port);
+        using var old = new Wire(socket);
+        string pushes = string.Concat(Enumerable.Repeat(Wire.Encode("RPUSH l a"), Pushes));
+
+        // WAIT ends a pipeline, so the last write is sent only after the wait.
+        await old.WriteAsync(pushes + Wire.Encode("WAIT 0 0") + Wire.Encode("SET k old"));
+        socket.Client.Shutdown(SocketShutdown.Send);
+        await Eventually.TrueAsync(() => _attempts > 2);
+        Task<string>? newer = isNewerWriteLate ? null : AskAsync("SET k new");
+        _time.Advance(2 * WaitTimes.DisconnectCheckDelay);
+        ClientGroup group = _server.RedisServices.Sessions.Values.First().Group;
+        await Eventually.TrueAsync(() => !_server.RedisServices.Writes.Calls.Abandoned.Of(group).IsCompleted);
+        newer ??= AskAsync("SET k new");
+        _store.WriteRefusal = null;
+        mayWrite.SetResult();
+
+        Assert.Equal(Enumerable.Range(1, Pushes).Select(static length => $":{length}"), await old.ReadAsync(Pushes));
+        Assert.Equal("+OK", (await old.ReadAsync(2))[1]);
+        Assert.Equal("+OK", await newer);
+        Assert.Equal("new", await AskAsync("GET k"));
     }
 
     [Fact]
