@@ -8,8 +8,9 @@ using Diststore.Core.Model.Writes;
 namespace Diststore.Server.Calls;
 
 /// <summary>
-/// Deletes keys by prefix: lists a page, and deletes its keys by ordinary transactions. So a failover is only a pause,
-/// and no late attempt can delete a key that is written after the response. Thread-safe.
+/// Deletes keys by prefix: lists a page, and deletes its keys by ordinary transactions, on the condition that they
+/// still have their versions from before the first page. So a failover is only a pause, and no later write is deleted.
+/// Thread-safe.
 /// </summary>
 public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender)
 {
@@ -23,11 +24,11 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
 
     private readonly ConcurrencyLimiter _running = new(MaxRunning, int.MaxValue, cluster.Times.MaxWait, cluster.Time);
 
-    /// <summary>Deletes keys. One that is written meanwhile may be deleted or stay.</summary>
+    /// <summary>Deletes keys. One that is written meanwhile stays.</summary>
     /// <param name="prefix">The prefix; empty for all keys. See <see cref="DatabasePrefixes.AreSparedBy"/>.</param>
     /// <param name="limit">The maximum number of keys.</param>
     /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
-    /// <param name="clientGone">Cancelled when the client hangs up.</param>
+    /// <param name="clientGone">Cancelled when the client hangs up. After the first listing, that has no effect.</param>
     public Task<PrefixDeleteResult> DeleteAsync(
         string prefix,
         int limit,
@@ -57,23 +58,22 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
         long began = cluster.Time.GetTimestamp();
         int deleted = 0;
         string? after = null;
+        LogPosition? start = null;
         while (true)
         {
             var query = new ListQuery(prefix, after, Math.Min(limit - deleted, ListQuery.MaxLimit), IsStrong: true);
             Reply<ListResult> page = await cluster.ListAsync(query, new CancellableClient(clientGone));
-            if (page.IsRefused)
+            if (page.IsRefused || clientGone.IsCancellationRequested)
             {
-                return Failed(WriteOutcome.Unavailable, page.Refusal.Text, deleted);
+                return Failed(WriteOutcome.Unavailable, page.Refusal?.Text, deleted);
             }
 
-            WriteResult[] results = await Task.WhenAll(
-                page.Value.Keys.Where(listed => !IsSpared(listed.Key))
-                    .Select(static listed => new Write(listed.Key, Value: null))
-                    .Chunk(Transaction.MaxOperations)
-                    .Select(deletes =>
-                        sender.SendAsync(new Transaction(deletes, Conditions: []), clientGroup, clientGone)
-                    )
-            );
+            start ??= page.Value.Position;
+            clientGone = CancellationToken.None;
+            IEnumerable<Write> deletes = page
+                .Value.Keys.Where(listed => listed.Version <= start && !IsSpared(listed.Key))
+                .Select(static listed => new Write(listed.Key, Value: null, Condition: Condition.Is(listed.Version)));
+            WriteResult[] results = await SendAsync(deletes, Transaction.MaxOperations, clientGroup);
             deleted += results.Sum(static one =>
                 one.Results?.Count(static key => key.Outcome == WriteOutcome.Deleted) ?? 0
             );
@@ -94,7 +94,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
             }
 
             bool isTimeUp = deleted > 0 && cluster.Time.GetElapsedTime(began) >= MaxTime;
-            if (after is null || deleted >= limit || isBusy || isTimeUp || clientGone.IsCancellationRequested)
+            if (after is null || deleted >= limit || isBusy || isTimeUp)
             {
                 LogPosition last = results.Select(static one => one.Version).Append(page.Value.Position).Max();
                 return new(
@@ -106,6 +106,24 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
         }
 
         bool IsSpared(string? key) => DatabasePrefixes.AreSparedBy(prefix) && DatabasePrefixes.IsReserved(key);
+    }
+
+    // A key that has changed fails its whole transaction, whose deletes are then sent one by one.
+    private async Task<WriteResult[]> SendAsync(IEnumerable<Write> deletes, int perTransaction, object clientGroup)
+    {
+        WriteResult[][] results = await Task.WhenAll(deletes.Chunk(perTransaction).Select(SendChunkAsync));
+        return [.. results.SelectMany(static ofChunk => ofChunk)];
+
+        async Task<WriteResult[]> SendChunkAsync(Write[] chunk)
+        {
+            WriteResult result = await sender.SendAsync(new Transaction(chunk, Conditions: []), clientGroup, default);
+            if (result.Outcome != WriteOutcome.ConditionFailed)
+            {
+                return [result];
+            }
+
+            return chunk.Length == 1 ? [] : await SendAsync(chunk, perTransaction: 1, clientGroup);
+        }
     }
 }
 

@@ -360,6 +360,32 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         Assert.Equal(["first", "p/0000"], await ListAsync());
     }
 
+    [Fact]
+    public async Task A_delete_by_prefix_spares_later_writes_and_goes_on_without_its_client()
+    {
+        const int Keys = ListQuery.MaxLimit + 7;
+        await StartAsync();
+        await Task.WhenAll(Enumerable.Range(0, Keys).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
+        using var clientGone = new CancellationTokenSource();
+        string[] later = ["p/0005", "p/1003", "p/z"];
+        var writing = new Lazy<Task>(async () =>
+        {
+            await _server.Node.WriteAsync(new Transaction([.. later.Select(key => Put(key, "later"))], []));
+            await clientGone.CancelAsync();
+        });
+        _store.OnTransactions = async request =>
+        {
+            await writing.Value;
+            return await _server.Node.WriteAsync(request);
+        };
+
+        PrefixDeleteResult result = await DeleteAsync("p/", limit: 10_000, clientGone.Token);
+
+        string[] remaining = await ListAsync();
+        Assert.Equal(["first", .. later], remaining);
+        Assert.Equal((WriteOutcome.Done, Keys - 2, false), (result.Result.Outcome, result.Deleted, result.HasMore));
+    }
+
     [Theory]
     [InlineData(WriteOutcome.Busy, WriteOutcome.Done)]
     [InlineData(WriteOutcome.OverQuota, WriteOutcome.Unknown)]
@@ -423,10 +449,10 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         return _sender.SendAsync(Transaction.Of(write, token), "client", default).WaitAsync(Eventually.Timeout);
     }
 
-    private Task<PrefixDeleteResult> DeleteAsync(string prefix, int limit) =>
+    private Task<PrefixDeleteResult> DeleteAsync(string prefix, int limit, CancellationToken clientGone = default) =>
         new PrefixDeleter(_cluster, _sender)
-            .DeleteAsync(prefix, limit, "client", default)
-            .WaitAsync(Eventually.Timeout);
+            .DeleteAsync(prefix, limit, "client", clientGone)
+            .WaitAsync(Eventually.Timeout, CancellationToken.None);
 
     private async Task<string[]> ListAsync()
     {
