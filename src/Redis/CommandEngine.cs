@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -47,7 +46,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             _ => command
                 is ImmediateReply { Reply: not null }
                     or DeleteKeys { Keys: not null }
-                    or DiscardUnackedPops
+                    or FlushStep
                     or SetEventFlags,
         };
 
@@ -221,7 +220,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 reply.Raw(immediate.Reply);
                 break;
             case DeleteKeys delete:
-                reply.Integer(delete.Keys.Count(keys.Delete));
+                reply.Integer(delete.Evaluate(keys));
                 break;
             case CountSubscribers count:
                 keys.Publish(new Message(count.Channel, Payload: null, count.IsSharded));
@@ -237,7 +236,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 keys.DeleteExisting(UnackedPops.KeyOf(ack.Id));
                 break;
             default:
-                reply.Raw(Encoding.UTF8.GetBytes(UnackedPops.Flush(keys, (DiscardUnackedPops)command)));
+                ((FlushStep)command).Evaluate(keys, reply);
                 break;
         }
     }

@@ -47,7 +47,7 @@ internal sealed class PopDeliveryTracker(
 
     private TimeProvider Time => session.Services.Cluster.Time;
 
-    /// <summary>Returns whether the client takes over the elements of a reply, which is part of the next send.</summary>
+    /// <summary>Returns whether the client takes over the elements of a reply in the next send.</summary>
     public async Task<bool> ConfirmAsync(byte[] reply)
     {
         var ack = new PendingAck(session.Settings.Database, reply);

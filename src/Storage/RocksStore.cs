@@ -40,7 +40,6 @@ public sealed partial class RocksStore : IStore
     private readonly RocksDatabase _rocksDb;
     private readonly EntryReader _reader;
     private readonly StoreScanner _scanner;
-    private readonly ScanSnapshots<Snapshot> _snapshots;
     private readonly StoreBackup _backup;
     private readonly ReadThreads _replicationScans;
     private readonly ReadThreads _listingScans;
@@ -71,8 +70,7 @@ public sealed partial class RocksStore : IStore
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
         var entryRows = new EntryRows(_rocksDb);
         _reader = new EntryReader(_rocksDb, entryRows, cache, options.NodeName);
-        _snapshots = new ScanSnapshots<Snapshot>(options.TimeProvider, static snapshot => snapshot.Dispose());
-        _scanner = new StoreScanner(_rocksDb, entryRows, _snapshots);
+        _scanner = new StoreScanner(_rocksDb, entryRows);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_rocksDb, entryRows, _listingScans, options.ClusterId, options.TimeProvider);
@@ -399,7 +397,7 @@ public sealed partial class RocksStore : IStore
     public ValueTask<HeaderPage> ScanHeadersAsync(HeaderScan scan)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
-        return RunScanAsync(_listingScans, () => _scanner.ScanHeaders(scan, RecentSpace != DiskSpace.Enough));
+        return RunScanAsync(_listingScans, () => _scanner.ScanHeaders(scan));
     }
 
     /// <inheritdoc/>
@@ -523,7 +521,6 @@ public sealed partial class RocksStore : IStore
         _stallTimer.Dispose(); // only now, because both steps above can wait for a stalled write
         await _stallChecks;
         await _rocksDb.CloseAsync();
-        _snapshots.Dispose();
         _scrub?.Dispose();
         await RunOnOwnThreadAsync(StopReads);
         await RunOnOwnThreadAsync(_rocksDb.Dispose);

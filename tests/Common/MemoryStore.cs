@@ -27,7 +27,6 @@ public sealed class MemoryStore : IStore
 
     private readonly Lock _gate = new();
     private readonly TimeProvider _time;
-    private readonly ScanSnapshots<string[]> _snapshots; // each has the keys of its scan
 
     // Writes are guarded by `_gate`. Reads are thread-safe.
     private readonly ConcurrentDictionary<string, Entry> _entries = new(StringComparer.Ordinal);
@@ -55,7 +54,6 @@ public sealed class MemoryStore : IStore
         ArgumentNullException.ThrowIfNull(time);
         Id = id;
         _time = time;
-        _snapshots = new ScanSnapshots<string[]>(time, release: static _ => { });
     }
 
     /// <summary>Creates a store from a backup.</summary>
@@ -225,7 +223,6 @@ public sealed class MemoryStore : IStore
     /// <inheritdoc/>
     public ValueTask DisposeAsync()
     {
-        _snapshots.Dispose();
         return ValueTask.CompletedTask;
     }
 
@@ -595,9 +592,7 @@ public sealed class MemoryStore : IStore
         {
             IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
                 .TakeWhile(key => key.StartsWith(scan.Prefix, StringComparison.Ordinal));
-            return scan.Snapshot is { } id
-                ? _snapshots.Read(id, keys.ToArray, kept => ReadHeaders(scan, KeysAfter(kept, scan.After)))
-                : ReadHeaders(scan, keys);
+            return ReadHeaders(scan, keys);
         }
     }
 
@@ -736,12 +731,6 @@ public sealed class MemoryStore : IStore
         }
 
         return new HeaderPage(headers.DrainToImmutable(), null, _state.Applied, rows);
-    }
-
-    private static ArraySegment<string> KeysAfter(string[] sorted, string? after)
-    {
-        int found = after is null ? ~0 : Array.BinarySearch(sorted, after, KeyOrder.Instance);
-        return new ArraySegment<string>(sorted).Slice(found < 0 ? ~found : found + 1);
     }
 
     private IEnumerable<string> KeysToScan(string prefix, string? after)

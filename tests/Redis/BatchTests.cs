@@ -9,6 +9,7 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Responses;
 using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
 using Diststore.Tests.Common;
@@ -261,7 +262,7 @@ public sealed class BatchTests : IDisposable
 
         Evaluate(
             new CommandRequest([
-                [new AckPop("0/a"), new DiscardUnackedPops("", "", "")],
+                [new AckPop("0/a"), new FlushStep("", "", "")],
             ])
         );
 

@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
 using Diststore.Redis.Commands.Collections;
 
 namespace Diststore.Redis.Commands;
@@ -14,13 +15,18 @@ internal sealed record ImmediateReply([property: Id(0)] byte[] Reply) : Command
     public override int SizeBytes => ArgumentOverheadBytes + Reply.Length;
 }
 
-/// <summary>Deletes stored keys, for a flush.</summary>
+/// <summary>Deletes stored keys, for a flush by pages.</summary>
+/// <param name="Keys">The keys.</param>
+/// <param name="Through">A key with a newer version stays. Null for no such check.</param>
 [GenerateSerializer, Immutable, Alias("redis.deletekeys")]
-internal sealed record DeleteKeys([property: Id(0)] string[] Keys) : Command
+internal sealed record DeleteKeys([property: Id(0)] string[] Keys, [property: Id(1)] LogPosition? Through = null)
+    : Command
 {
     public override string[] AllKeys => Keys;
 
     public override CostClass Cost => CostClass.Light;
+
+    public int Evaluate(KeySpace keys) => Keys.Count(key => !(keys.VersionOf(key) > Through) && keys.Delete(key));
 }
 
 /// <summary>
@@ -52,14 +58,3 @@ internal sealed record AckPop([property: Id(0)] string Id) : Command
 [GenerateSerializer, Immutable, Alias("redis.extendpop")]
 internal sealed record ExtendAckDeadline([property: Id(0)] string Id, [property: Id(1)] TimeSpan VisibilityTimeout)
     : Command;
-
-/// <summary>
-/// Deletes the next <see cref="UnackedPops"/> whose ids and keys have these prefixes. The reply is
-/// <paramref name="After"/> for the next step in UTF-8; empty at the end.
-/// </summary>
-[GenerateSerializer, Immutable, Alias("redis.flushpops")]
-internal sealed record DiscardUnackedPops(
-    [property: Id(0)] string IdPrefix,
-    [property: Id(1)] string KeyPrefix,
-    [property: Id(2)] string After
-) : Command;

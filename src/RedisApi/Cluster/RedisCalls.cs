@@ -32,9 +32,9 @@ internal sealed class RedisCalls(
     }
 
     /// <summary>Lists a page of keys. Throws <c>CommandException</c> if the wait ends first.</summary>
-    public async ValueTask<ListResult> ListOrThrowAsync(ListQuery query, IWaitingClient client)
+    public async ValueTask<ListResult> ListOrThrowAsync(ListQuery query, IWaitingClient? client)
     {
-        Reply<ListResult> reply = await ListAsync(query, client);
+        Reply<ListResult> reply = await RepeatAsync(() => Store.ListAsync(query), client);
         return reply.Value ?? throw Failure.NothingDone(reply.Refusal!.Text).ToException();
     }
 

@@ -1,33 +1,36 @@
 using System.Text;
-using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
+using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
-using Diststore.Server.Calls;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.RedisApi.Handlers;
 
 /// <summary>
-/// Executes one FLUSHDB or FLUSHALL. It lists the keys of a snapshot, page by page, and deletes them
-/// whatever their versions are. The flush is complete when the client gets the reply: nothing goes on in the
-/// background. Not thread-safe.
+/// Executes one FLUSHDB or FLUSHALL, as one command. If that exceeds the limits of a large command, it lists the keys
+/// page by page, and deletes those that have not been written since the first page. The flush is complete when the
+/// client gets the reply: nothing goes on in the background. Not thread-safe.
 /// </summary>
 /// <param name="session">The client.</param>
 /// <param name="database">The database; null for all.</param>
 internal sealed partial class FlushCommand(Session session, int? database)
 {
-    private readonly long _began = session.Services.Cluster.Time.GetTimestamp();
+    private readonly FlushStep _step = new(
+        database is { } number ? UnackedPops.IdPrefixOf(number) : "",
+        session.User.Prefix,
+        After: "",
+        Database: database
+    );
+
     private bool _mayHaveDeleted;
 
     private RedisCalls Cluster => session.Services.Cluster;
-
-    private bool IsAbandoned =>
-        Cluster.Time.GetElapsedTime(_began) >= WaitTimes.DisconnectCheckDelay && session.HasLeft();
 
     /// <summary>Writes the reply, or throws <see cref="CommandException"/>.</summary>
     public async ValueTask ExecuteAsync(byte[][] arguments, RespWriter reply)
@@ -39,8 +42,12 @@ internal sealed partial class FlushCommand(Session session, int? database)
         );
         try
         {
-            await DeletePopsAsync();
-            await DeleteKeysAsync();
+            if (!await TryInOneStepAsync())
+            {
+                await DeletePopsAsync();
+                await DeleteKeysAsync();
+            }
+
             reply.Ok();
         }
         catch (CommandException error) when (_mayHaveDeleted)
@@ -77,48 +84,61 @@ internal sealed partial class FlushCommand(Session session, int? database)
         CommandContext.RequireSyntax(isValid);
     }
 
-    // Database 0 has no prefix, so its listing can have keys of other databases.
-    private bool Includes(string storedKey) =>
-        database != 0 || Databases.FromStored(database: 0, storedKey) is not null;
+    private async Task<bool> TryInOneStepAsync()
+    {
+        try
+        {
+            PipelineResult result = await session.Pipelines.SendAloneAsync(_step with { DeletesKeys = true });
+            return result.Results[0].Reply is [(byte)'+', ..];
+        }
+        catch (CommandException error) when (!new Failure(error.Message).IsClusterFailure)
+        {
+            return false; // it has exceeded a limit, and has changed nothing
+        }
+    }
 
     // Unacked pops are deleted before the keys. Otherwise a requeue could recreate a key that the listing misses. An
     // earlier write with an unknown outcome could do that too, but ClientPipelines fences it before these pipelines.
     private async Task DeletePopsAsync()
     {
-        string idPrefix = database is { } number ? UnackedPops.IdPrefixOf(number) : "";
         string after = "";
         do
         {
-            PipelineResult step = await session.Pipelines.SendAloneAsync(
-                new DiscardUnackedPops(idPrefix, session.User.Prefix, after)
-            );
+            PipelineResult step = await session.Pipelines.SendAloneAsync(_step with { After = after });
             after = Encoding.UTF8.GetString(step.Results[0].Reply!);
-        } while (after.Length > 0 && !IsAbandoned);
+        } while (after.Length > 0);
     }
 
-    // Deletes each key that the client's access token allows. The keys come from a snapshot. Otherwise the flush would
-    // never end if clients add keys faster than the flush deletes them.
+    // A page spares newer versions, so it may take effect at any time, and needs no client. A page with only newer keys
+    // needs no write, so the flush is faster than the clients that add keys.
     private async Task DeleteKeysAsync()
     {
-        if (
-            new KeyScope(database ?? 0, session.User.Prefix).PrefixesOf("*"u8).SingleOrDefault()
-            is not { } allowedPrefix
-        )
+        if (_step.StoredPrefix is not { } prefix)
         {
-            return; // the client may use no key with this prefix, so there is nothing to delete
+            return;
         }
 
-        var query = new ListQuery(
-            allowedPrefix,
-            After: null,
-            ListQuery.MaxLimit,
-            IsStrong: true,
-            Snapshot: RandomIds.Create(session.Services.Random)
-        );
-        while (!IsAbandoned && !Cluster.Stopping.IsCancellationRequested)
+        var query = new ListQuery(prefix, After: null, ListQuery.MaxLimit, IsStrong: true);
+        LogPosition? start = null;
+        while (!Cluster.Stopping.IsCancellationRequested)
         {
-            ListResult page = await Cluster.ListOrThrowAsync(query, session.Pipelines);
-            await DeletePageAsync(page);
+            // The commands behind the flush are dropped. Otherwise they would hold up their group for all this time.
+            if (session.HasLeft())
+            {
+                session.Pipelines.Abandon();
+            }
+
+            ListResult page = await Cluster.ListOrThrowAsync(query, client: null);
+            start ??= page.Position;
+            string[] keys =
+            [
+                .. page.Keys.Where(key => key.Version <= start).Select(static key => key.Key).Where(_step.Includes),
+            ];
+            if (keys is not [])
+            {
+                await DeletePageAsync(new DeleteKeys(keys, start));
+            }
+
             if (page.Next is null)
             {
                 return;
@@ -128,18 +148,13 @@ internal sealed partial class FlushCommand(Session session, int? database)
             await session.Services.YieldAsync();
         }
 
-        throw Failure.NothingDone(IsAbandoned ? "the client has gone" : "this process stops").ToException();
+        throw Failure.NothingDone("this process stops").ToException();
     }
 
-    private async Task DeletePageAsync(ListResult page)
+    private async Task DeletePageAsync(DeleteKeys delete)
     {
-        string[] keys = [.. page.Keys.Select(static key => key.Key).Where(Includes)];
-        if (keys.Length == 0)
-        {
-            return;
-        }
-
-        PipelineOutcome outcome = await session.Pipelines.SendAsync([new DeleteKeys(keys)]);
+        WriteSender writes = session.Services.Writes;
+        PipelineOutcome outcome = await writes.SendAsync([delete], writes.Calls.BeginWrite(client: null));
         string? error = outcome.Result is { } result ? Errors.TextOf(result.Results[0]) : outcome.Failure!.Text;
         _mayHaveDeleted |= error is null || outcome.Failure is { IsUnknown: true };
         CommandContext.RequireNoError(error);

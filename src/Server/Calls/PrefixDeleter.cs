@@ -28,7 +28,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
     /// <param name="prefix">The prefix; empty for all keys. See <see cref="DatabasePrefixes.AreSparedBy"/>.</param>
     /// <param name="limit">The maximum number of keys.</param>
     /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
-    /// <param name="clientGone">Cancelled when the client hangs up. After the first listing, that has no effect.</param>
+    /// <param name="clientGone">Cancelled when the client hangs up. It counts only until the first page.</param>
     public Task<PrefixDeleteResult> DeleteAsync(
         string prefix,
         int limit,

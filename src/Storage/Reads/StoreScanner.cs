@@ -3,7 +3,6 @@ using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Diststore.Core.Storage;
 using Diststore.Storage.Bindings;
 using Diststore.Storage.Rows;
 using Diststore.Storage.Writes;
@@ -14,7 +13,7 @@ namespace Diststore.Storage.Reads;
 /// Reads ranges of rows from RocksDB, one page or step a call. <see cref="IStore"/> describes the results. The caller
 /// must keep the database open with <see cref="RocksDatabase.Enter"/>. Thread-safe.
 /// </summary>
-internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, ScanSnapshots<Snapshot> snapshots)
+internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows)
 {
     // The most bytes that ScanLocalOnly and ScanHeaders read for one page. A limit on the number of rows is not enough,
     // because the row of a local-only entry includes the value, however long.
@@ -88,21 +87,8 @@ internal sealed class StoreScanner(RocksDatabase rocksDb, EntryRows entryRows, S
         return new KeyPage(entries.DrainToImmutable(), hasMore, state.Applied, state.CompactedThrough);
     }
 
-    public HeaderPage ScanHeaders(HeaderScan scan, bool isDiskLow)
+    public HeaderPage ScanHeaders(HeaderScan scan)
     {
-        if (scan.Snapshot is { } snapshotId)
-        {
-            // All pages of this listing share one snapshot. Read calls rocksDb.Snapshot to create it. But the
-            // snapshot of a flush keeps all values that the flush deletes, and a low disk needs their space. The flush
-            // then needs no snapshot to end, because new keys are refused.
-            return snapshots.Read(
-                snapshotId,
-                rocksDb.Snapshot,
-                shared => ScanHeaders(scan, shared),
-                mayKeep: !isDiskLow
-            );
-        }
-
         using Snapshot snapshot = rocksDb.Snapshot();
         return ScanHeaders(scan, snapshot);
     }

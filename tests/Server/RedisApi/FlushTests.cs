@@ -1,7 +1,10 @@
 using Diststore.Cluster.Nodes;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
+using Diststore.Redis.Commands;
+using Diststore.Redis.Commands.Keys;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
@@ -9,61 +12,109 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Tests.RedisApi;
 
-/// <summary>If a flush says OK, all old keys are gone, and it deletes nothing afterwards.</summary>
+/// <summary>If a flush says OK, all old keys are gone. It deletes no later write.</summary>
 [Trait("Category", "long")]
 public sealed class FlushTests
 {
     private const int Page = ListQuery.MaxLimit;
-    private const int HasEnded = 1200; // event id of the log
 
     [Theory]
-    [InlineData("FLUSHDB", "redis/1/")]
-    [InlineData("FLUSHDB ASYNC", "redis/1/")]
-    [InlineData("FLUSHALL", "")]
-    public async Task A_flush_deletes_keys_that_are_rewritten_meanwhile(string flush, string prefix)
+    [InlineData("FLUSHDB", "redis/1/", Page + 1)]
+    [InlineData("FLUSHDB ASYNC", "redis/1/", Page + 1)]
+    [InlineData("FLUSHALL", "", Page + 1)]
+    [InlineData("FLUSHDB", "redis/1/", 33 * Page)] // a large command
+    public async Task A_flush_is_one_step(string flush, string prefix, int count)
     {
+        var keysLeft = new List<long>();
         await using RedisTestServer server = await RedisTestServer.StartAsync(
+            settings: static usual => usual with { LargeLimits = CommandLimits.Large(Eventually.Timeout, 128 << 20) },
             store: node => new SlowStore(node)
             {
                 OnWrite = async request =>
                 {
-                    if (request.Pipelines[0][0].AllKeys is [string first, ..])
-                    {
-                        await node.WriteAsync(new Write(first, [2], null));
-                    }
-
-                    return await node.WriteAsync(request);
+                    await node.WriteAsync(new Write($"{prefix}00000", [2])); // written just before, so it must go too
+                    WriteResult result = await node.WriteAsync(request);
+                    keysLeft.Add((await node.ListAsync(ListQuery.OfTotals)).Value!.Totals!.Counts.Values.Sum());
+                    return result;
                 },
             },
             allowsFlush: true
         );
-        await FillAsync(server.Node, prefix, 0, Page + 1);
+        await FillAsync(server.Node, prefix, 0, count);
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal(["+OK", "+OK"], await client.SendAsync("SELECT 1", flush));
 
-        Assert.Empty(await server.KeysAsync());
+        Assert.Equal([0], keysLeft.Where(left => left != count));
     }
 
     [Fact]
-    public async Task A_flush_deletes_a_key_that_would_have_expired_without_a_later_write()
+    public async Task A_flush_empties_the_local_cache_of_its_process_and_deletes_expired_keys()
     {
-        Func<Task>? onLastPage = null;
-        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            BeforeList = query => query.After is null ? null : onLastPage!(),
-        });
-        await FillAsync(server.Node, "redis/1/", 0, Page + 1);
-        using Wire client = await server.ConnectAsync(),
-            other = await server.ConnectAsync();
-        await other.SendAsync("SELECT 1", "SET x 1 PX 500", "SET y 1 PX 500");
-        onLastPage = async () =>
-        {
-            await other.AskAsync("PERSIST x");
-            await Eventually.TrueAsync(async () => await other.AskAsync("TTL y") == ":-2");
-        };
+        var time = new TestTime { HasSystemTimers = true };
+        WriteResult flushed = default;
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            nodeTime: time,
+            store: node => new SlowStore(node) { OnWrite = async request => flushed = await node.WriteAsync(request) }
+        );
+        using Wire client = await server.ConnectAsync();
+        await client.SendAsync("SELECT 1", "SET a 1", "SET expired 1 EX 100");
+        time.JumpWall(TimeSpan.FromSeconds(200));
+
+        await client.AskAsync("FLUSHDB");
+
+        Assert.Contains("redis/1/a", flushed.Pipelines![0].Versions.Select(static version => version.Key));
+        Assert.Equal(":0", await client.AskAsync("DBSIZE"));
+    }
+
+    [Theory]
+    [InlineData(100 << 10)] // the number of keys shows that they are too many
+    [InlineData(16 << 20)] // only their length does
+    public async Task A_flush_above_the_limits_of_a_large_command_goes_by_pages_and_causes_no_long_pause(int bytes)
+    {
+        var large = new List<CommandResult>();
+        CommandLimits limits = CommandLimits.Large(Eventually.Timeout, bytes)!;
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            settings: usual => usual with { LargeLimits = limits },
+            store: node => new SlowStore(node)
+            {
+                OnWrite = async request =>
+                {
+                    WriteResult result = await node.WriteAsync(request);
+                    large.AddRange(request.IsLarge ? result.Pipelines![0].Results : []);
+                    return result;
+                },
+            }
+        );
+        await FillAsync(server.Node, $"redis/1/{new string('x', 8000)}", 0, Page + 100);
+        using Wire client = await server.ConnectAsync();
 
         Assert.Equal(["+OK", "+OK", ":0"], await client.SendAsync("SELECT 1", "FLUSHDB", "DBSIZE"));
+
+        Assert.False(Assert.Single(large).IsOverLimit);
+    }
+
+    [Fact]
+    public async Task A_flush_by_pages_spares_later_writes()
+    {
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnWrite = ByPages(async request =>
+            {
+                if (request.ListKeys() is ["redis/1/00000", ..])
+                {
+                    await FillAsync(node, "redis/1/", Page - 1, 3);
+                }
+
+                return await node.WriteAsync(request);
+            }),
+        });
+        await FillAsync(server.Node, "redis/1/", 0, Page + 1);
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(["+OK", "+OK"], await client.SendAsync("SELECT 1", "FLUSHDB"));
+
+        Assert.Equal(["redis/1/00999", "redis/1/01000", "redis/1/01001"], await server.KeysAsync());
     }
 
     [Fact]
@@ -77,6 +128,7 @@ public sealed class FlushTests
             store: node => new SlowStore(node)
             {
                 BeforeList = query => query.Fields == ListFields.Keys ? Task.Run(() => time.AdvanceSeconds(2)) : null,
+                OnWrite = ByPages(request => node.WriteAsync(request).AsTask()),
             }
         );
         await FillAsync(server.Node, "redis/1/", 0, 8 * Page);
@@ -92,52 +144,71 @@ public sealed class FlushTests
     }
 
     [Fact]
-    public async Task A_flush_ends_although_another_client_adds_keys_faster_than_it_deletes()
+    public async Task A_flush_by_pages_passes_added_keys_without_a_write()
     {
         const int Old = 2 * Page;
-        int pages = 0;
-        var time = new TestTime();
-        await using RedisTestServer server = await RedisTestServer.StartAsync(
-            portTime: time,
-            store: node => new SlowStore(node)
+        int deletes = 0;
+        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnWrite = ByPages(async request =>
             {
-                BeforeList = _ => ++pages is > 1 and < 10 ? FillAsync(node, "redis/1/", pages * Old, Old) : null,
-            }
-        );
+                if (request.Pipelines[0][0] is DeleteKeys)
+                {
+                    deletes++;
+                    await FillAsync(node, "redis/1/", deletes * Old, Old);
+                }
+
+                return await node.WriteAsync(request);
+            }),
+        });
         await FillAsync(server.Node, "redis/1/", 0, Old);
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal(["+OK", "+OK"], await client.SendAsync("SELECT 1", "FLUSHDB"));
+        Assert.Equal(["+OK", "+OK", $":{2 * Old}"], await client.SendAsync("SELECT 1", "FLUSHDB", "DBSIZE"));
 
-        Assert.Equal(2, pages);
-        Assert.Equal($"redis/1/{2 * Old:00000}", (await server.KeysAsync())[0]);
+        Assert.Equal(2, deletes);
     }
 
-    [Fact]
-    public async Task A_flush_stops_if_its_client_leaves()
+    [Theory]
+    [InlineData(false, WriteOutcome.Busy)]
+    [InlineData(true, WriteOutcome.Busy)]
+    [InlineData(true, WriteOutcome.Unavailable)]
+    public async Task A_flush_ends_although_its_client_leaves(bool isByPages, WriteOutcome refusal)
     {
-        var reached = new TaskCompletionSource();
-        var gate = new TaskCompletionSource();
-        await using RedisTestServer server = await RedisTestServer.StartAsync(store: node => new SlowStore(node)
+        var time = new TestTime { HasSystemTimers = true };
+        int refusals = 0;
+        using var mayWrite = new ManualResetEventSlim();
+        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, store: node =>
         {
-            // Only the first delete succeeds.
-            OnWrite = async request =>
-                request.Pipelines[0][0].AllKeys is [] || reached.TrySetResult() || gate.Task.IsCompleted
-                    ? await node.WriteAsync(request)
-                    : new WriteResult(WriteOutcome.Busy, default, "", "busy"),
+            return new SlowStore(node) { OnWrite = isByPages ? ByPages(WriteAsync) : WriteAsync };
+
+            async Task<WriteResult> WriteAsync(CommandRequest request)
+            {
+                if (mayWrite.IsSet || (isByPages && request.ListKeys() is [] or ["redis/1/00000", ..]))
+                {
+                    return await node.WriteAsync(request);
+                }
+
+                Interlocked.Increment(ref refusals);
+                return new WriteResult(refusal, default, "", "refused");
+            }
         });
-        await FillAsync(server.Node, "redis/1/", 0, 2 * Page);
+        await FillAsync(server.Node, "redis/1/", 0, 3 * Page);
         using (Wire client = await server.ConnectAsync())
         {
             await client.WriteAsync(Wire.Encode("SELECT 1") + Wire.Encode("FLUSHDB"));
-            await reached.Task.WaitAsync(Eventually.Timeout);
+            await Eventually.TrueAsync(() => Volatile.Read(ref refusals) > 0);
+            time.AdvanceSeconds(1);
         }
 
-        string reason = await server.Log.FirstAsync(HasEnded).WaitAsync(Eventually.Timeout);
-        gate.SetResult();
+        int before = Volatile.Read(ref refusals);
+        await Eventually.TrueAsync(() =>
+            Volatile.Read(ref refusals) > before + 2 || server.RedisServices.Sessions.IsEmpty
+        );
+        mayWrite.Set();
 
-        Assert.Contains("nothing was done", reason, StringComparison.Ordinal);
-        Assert.Equal(Page, (await server.KeysAsync()).Length);
+        await Eventually.TrueAsync(() => server.RedisServices.Sessions.IsEmpty);
+        Assert.Empty(await server.KeysAsync());
     }
 
     [Theory]
@@ -152,7 +223,10 @@ public sealed class FlushTests
         var time = new TestTime { Runs = true };
         int requests = 0;
         var lost = new LostWrite(time, _ => ++requests == lostRequest);
-        await using RedisTestServer server = await RedisTestServer.StartAsync(portTime: time, store: lost.StoreOf);
+        await using RedisTestServer server = await RedisTestServer.StartAsync(
+            portTime: time,
+            store: node => new SlowStore(node) { OnWrite = ByPages(lost.StoreOf(node).OnWrite!) }
+        );
         await FillAsync(server.Node, "redis/1/", 0, Page + 1);
         using Wire client = await server.ConnectAsync();
         await client.SendAsync("SELECT 1", before);
@@ -169,6 +243,21 @@ public sealed class FlushTests
 
         Assert.Equal([$"redis/1/{Page:00000}"], await server.KeysAsync());
     }
+
+    // Stands for a database that is too large for one command.
+    private static Func<CommandRequest, Task<WriteResult>> ByPages(Func<CommandRequest, Task<WriteResult>> write) =>
+        request =>
+        {
+            if (request.Pipelines[0][0] is not FlushStep { DeletesKeys: true })
+            {
+                return write(request);
+            }
+
+            var error = new CommandResult(CommandStatus.Error, "-ERR too many keys\r\n"u8.ToArray());
+            return Task.FromResult(
+                new WriteResult(WriteOutcome.Done, default, "") { Pipelines = [new([error], Versions: [])] }
+            );
+        };
 
     private static async Task FillAsync(Node node, string prefix, int first, int count)
     {

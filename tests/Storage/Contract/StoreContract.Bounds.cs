@@ -53,44 +53,6 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task A_scan_of_a_snapshot_has_rewritten_keys_but_no_added_ones()
-    {
-        await WriteAsync(Store, 1, Put("p/1", "1"), Put("p/3", "3"), Put("p/5", "5"), Put("q", "4"));
-        var scan = new HeaderScan("p/", null, 1, int.MaxValue) { Snapshot = Guid.NewGuid() };
-        Assert.Equal("p/1", await NextKeyAsync(scan, after: null));
-
-        await WriteAsync(Store, 1, Put("p/2", "new"), Put("p/3", "again"), Put("p/4", "new"));
-
-        Assert.Equal("p/3", await NextKeyAsync(scan, "p/1"));
-        Assert.Equal("p/3", await NextKeyAsync(scan, "p/1")); // the reply was lost
-        Assert.Equal("p/5", await NextKeyAsync(scan, "p/3"));
-
-        // The last page has ended that snapshot. The store is closed with the next one.
-        Assert.Equal("p/2", await NextKeyAsync(scan, "p/1"));
-    }
-
-    [Theory]
-    [InlineData(31, 59, "p/3")]
-    [InlineData(32, 0, "p/2")]
-    [InlineData(0, 60, "p/2")]
-    public async Task A_store_keeps_few_snapshots_for_a_limited_time(int others, int seconds, string expected)
-    {
-        await WriteAsync(Store, 1, Put("p/1", "1"), Put("p/3", "3"));
-        var scan = new HeaderScan("p/", null, 1, int.MaxValue) { Snapshot = Guid.NewGuid() };
-        await NextKeyAsync(scan, after: null);
-        await WriteAsync(Store, 1, Put("p/2", "new"));
-
-        for (int i = 0; i < others; i++)
-        {
-            await NextKeyAsync(scan with { Snapshot = Guid.NewGuid() }, after: null);
-        }
-
-        Time.AdvanceSeconds(seconds);
-
-        Assert.Equal(expected, await NextKeyAsync(scan, "p/1"));
-    }
-
-    [Fact]
     public async Task Expired_entries_do_not_end_a_listing()
     {
         await ApplyAsync(Mortal("p/a", 1), Local("p/b", "1"));
@@ -268,7 +230,4 @@ public abstract partial class StoreContract
             await WriteAsync(Store, 1, [.. part.Select(i => tombstones ? Delete(Numbered(i)) : Put(Numbered(i), "1"))]);
         }
     }
-
-    private async Task<string> NextKeyAsync(HeaderScan scan, string? after) =>
-        Assert.Single((await Store.ScanHeadersAsync(scan with { After = after })).Headers).Key;
 }

@@ -217,13 +217,11 @@ public sealed class CompactorTests : IDisposable
             await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk).AvailableFreeSpace - (45 << 20)]);
             await _time.AdvanceUntilAsync(() => Task.FromResult(store.RecentSpace == DiskSpace.Low));
 
-            var scan = new HeaderScan("k", After: null, MaxKeys: 290, MaxBytes: 1 << 20) { Snapshot = Guid.NewGuid() };
+            var scan = new HeaderScan("k", After: null, MaxKeys: 290, MaxBytes: 1 << 20);
             HeaderPage page = await store.ScanHeadersAsync(scan);
             await store.WriteAsync([.. page.Headers.Select(static header => (header.Key, (string?)null))]);
-            DateTimeOffset deletedAt = _time.GetUtcNow();
 
             await UntilLoggedAsync(StartedEvent);
-            Assert.True(_time.GetUtcNow() - deletedAt < ScanSnapshots<object>.MaxIdle, "it waited for the snapshot");
             await UntilLoggedAsync(CompactedEvent);
             await _time.AdvanceUntilAsync(() => Task.FromResult(store.RecentSpace == DiskSpace.Enough));
             Assert.Null(store.Failure);

@@ -43,6 +43,9 @@ public abstract record Command
     /// <summary>True if the command cannot write, and so can run outside the write queue.</summary>
     public virtual bool IsQuery => false;
 
+    /// <summary>True if the result needs <see cref="CommandResult.OtherKeys"/>.</summary>
+    public virtual bool WritesOtherKeys => Cost == CostClass.Script;
+
     /// <summary>True if the command publishes one message, and replies with the number of its receivers.</summary>
     public virtual bool IsPublish => false;
 
@@ -95,7 +98,7 @@ public enum CommandStatus
 /// </param>
 /// <param name="Time">The time that the command took; zero unless it ran on an <see cref="ICommandThread"/>.</param>
 /// <param name="OtherKeys">
-/// The keys that a script has changed without declaring them. A repeated request has none.
+/// The keys that a script or a flush has changed without naming them. A repeated request has none.
 /// </param>
 /// <param name="IsOverLimit">
 /// True if the error is a limit that is higher for large commands. Such a command ends its pipeline.

@@ -219,10 +219,12 @@ public sealed class KeySpace
     /// <param name="prefix">The prefix. System keys are listed only under one of their own prefixes.</param>
     /// <param name="after">The key after which the page begins; null for the first page.</param>
     /// <param name="maxKeys">The maximum number of keys from the store. The batch can add more.</param>
-    public HeaderPage Scan(string prefix, string? after, int maxKeys)
+    /// <param name="includesExpired">True to list the expired keys of the store too.</param>
+    public HeaderPage Scan(string prefix, string? after, int maxKeys, bool includesExpired = false)
     {
         CountWork(CheapWork + 1); // a scan can wait for the disk, so it is never cheap
-        var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, SystemKeys.IsSystem(prefix) ? null : Now);
+        DateTimeOffset? notExpiredAt = includesExpired || SystemKeys.IsSystem(prefix) ? null : Now;
+        var scan = new HeaderScan(prefix, after, maxKeys, Command.MaxBytes, notExpiredAt);
         HeaderPage page = Clock.WaitForDisk(() => Store!.ScanHeaders(scan), isCounted: true);
         HashSet<string> known = [.. KnownKeysFrom(prefix, after).TakeWhile(IsBeforeEnd).Where(IsAfterStart)];
         if (known.Count == 0)

@@ -9,10 +9,7 @@ namespace Diststore.Core.Model.Reads;
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
-/// <param name="Snapshot">
-/// A random id that all pages of a listing share, so that the pages leave out keys that are added after the first page.
-/// See <see cref="HeaderScan.Snapshot"/>. Such a listing includes expired keys.
-/// </param>
+/// <param name="Snapshot">Has no effect. It keeps its number, because the members of messages are frozen.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,

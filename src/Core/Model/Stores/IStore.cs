@@ -303,14 +303,6 @@ public sealed record HeaderScan(
     public const int MaxRows = 4096;
 
     /// <summary>
-    /// A random id that all pages of a scan share. The pages then include only keys that had entries when the first
-    /// page was read. So the scan ends even if clients keep adding keys. A header on a later page may show the key as
-    /// it was at the first page. If the store has no snapshot with this id, the requested page counts as the first
-    /// page.
-    /// </summary>
-    public Guid? Snapshot { get; init; }
-
-    /// <summary>
     /// The lowest key that the scan can return. If <see cref="Prefix"/> is empty, this is the first key after the
     /// system keys.
     /// </summary>

@@ -123,12 +123,12 @@ internal static class UnackedPops
         return areAllBack ? null : $"{Uri.EscapeDataString(key)} has the member again";
     }
 
-    /// <summary>Evaluates a <see cref="DiscardUnackedPops"/>, and returns its reply.</summary>
-    public static string Flush(KeySpace keys, DiscardUnackedPops flush)
+    /// <summary>Deletes the next pops of a flush. Returns the position to go on after; empty at the end.</summary>
+    public static string Flush(KeySpace keys, string idPrefix, string keyPrefix, string after)
     {
         long usedBefore = keys.UsedBytes;
-        HeaderPage page = keys.Scan(KeyOf(flush.IdPrefix), flush.After, MaxPopsPerFlushStep);
-        byte[] prefix = Encoding.UTF8.GetBytes(flush.KeyPrefix);
+        HeaderPage page = keys.Scan(KeyOf(idPrefix), after, MaxPopsPerFlushStep);
+        byte[] prefix = Encoding.UTF8.GetBytes(keyPrefix);
         foreach (EntryHeader pop in page.Headers)
         {
             if (new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span.StartsWith(prefix))

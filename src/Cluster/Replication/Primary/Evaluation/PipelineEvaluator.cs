@@ -184,21 +184,21 @@ internal sealed class PipelineEvaluator(
     {
         int messageIndex = keys.Messages.Count;
         keys.BeginCommand(maxValueBytes);
-        bool isScript = command.Cost == CostClass.Script;
-        keys.ChangedKeys = isScript || _reporter is not null ? [] : null;
-        keys.QueriedKeys = isScript && _reporter is not null ? [] : null;
+        bool hasOtherKeys = command.WritesOtherKeys;
+        keys.ChangedKeys = hasOtherKeys || _reporter is not null ? [] : null;
+        keys.QueriedKeys = hasOtherKeys && _reporter is not null ? [] : null;
         CommandResult result = command is ResumeTask resume ? Resume(resume) : Engine.Execute(command, keys);
         return result with
         {
             MessageIndex = command.IsPublish && result.Status == CommandStatus.Ok ? messageIndex : null,
             Time = hasTimeLimit ? keys.Clock.Read() : default,
-            OtherKeys = isScript ? OtherKeysOf(command) : null,
+            OtherKeys = hasOtherKeys ? OtherKeysOf(command) : null,
             IsOverLimit = result.IsOverLimit && context.Settings.LargeLimits is not null,
         };
     }
 
-    private string[] OtherKeysOf(Command script) =>
-        keys.ChangedKeys!.Count == 0 ? [] : [.. keys.ChangedKeys.Except(script.AllKeys)];
+    private string[] OtherKeysOf(Command command) =>
+        keys.ChangedKeys!.Count == 0 ? [] : [.. keys.ChangedKeys.Except(command.AllKeys)];
 
     private CommandResult Resume(ResumeTask command)
     {

@@ -149,14 +149,8 @@ internal sealed class PrimaryListings(
         return result with { Count = count, ValueBytes = bytes };
     }
 
-    private ValueTask<HeaderPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
-    {
-        // If `now` is null, the scan includes expired keys. A scan of a snapshot must include them, because a key that
-        // has expired in the snapshot may have got a later expiry time since.
-        DateTimeOffset? now = query.Snapshot is null ? context.UtcNow : null;
-        var scan = new HeaderScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
-        return context.Store.ScanUserHeadersAsync(scan);
-    }
+    private ValueTask<HeaderPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes) =>
+        context.Store.ScanUserHeadersAsync(new HeaderScan(query.Prefix, after, limit, maxBytes, context.UtcNow));
 
     private ValueTask<HeaderPage> ScanPageAsync(ListQuery query) =>
         ScanAsync(query, query.After, Math.Clamp(query.Limit, 1, ListQuery.MaxLimit), ListQuery.MaxBytes);
