@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
-using Diststore.Core.Storage;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
 
