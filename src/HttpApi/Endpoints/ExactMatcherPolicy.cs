@@ -130,9 +130,9 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
         return path == patternBeforeSlash && !Routes.Select(PatternOf).Contains(path);
     }
 
-    // Returns true if the path begins with a reserved segment. Interprets the path as a lenient server would: decoded,
-    // in upper or lower case, and with "//", "." and ".." resolved. Otherwise a misspelled request like "POST
-    // //V1/cluster/backup" would store a key and report success.
+    // Returns true if the path begins with a reserved segment, or has no segment. Interprets the path as a lenient
+    // server would: decoded, in upper or lower case, and with "//", "." and ".." resolved. Otherwise a misspelled
+    // request like "POST //V1/cluster/backup", or a form that is posted to "//", would store a key and report success.
     private bool IsReserved(string path)
     {
         if (!PercentDecoder.TryDecode(path.AsSpan(1), plusIsSpace: false, "the key", out string key, out _))
@@ -160,6 +160,6 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
             }
         }
 
-        return false;
+        return depth == 0;
     }
 }

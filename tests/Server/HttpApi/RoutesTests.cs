@@ -92,7 +92,6 @@ public sealed class RoutesTests : IAsyncLifetime
     [Theory]
     [InlineData("/..%2Fx", "../x")]
     [InlineData("/../x", "../x")]
-    [InlineData("//", "/")]
     [InlineData("/v1x/y", "v1x/y")]
     [InlineData("/plain", "plain")]
     public async Task A_raw_post_stores_under_its_path(string target, string key)
@@ -382,6 +381,10 @@ public sealed class RoutesTests : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData("//")]
+    [InlineData("///")]
+    [InlineData("/./")]
+    [InlineData("/x/..")]
     [InlineData("//v1/cluster/backup")]
     [InlineData("/V1/cluster/step-down")]
     [InlineData("/v1%2Fcluster/backup")]
