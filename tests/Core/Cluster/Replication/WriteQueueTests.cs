@@ -92,7 +92,7 @@ public sealed class WriteQueueTests
             longOnes++;
         }
 
-        Assert.Equal((WriteQueue.MaxLargeBytes / Long) - 1, longOnes); // keys and overhead count too
+        Assert.Equal(WriteQueue.MaxLargeBytes / Long, longOnes);
         int shortOnes = 0;
         while (Add($"short-{shortOnes}", 1000))
         {
@@ -103,6 +103,16 @@ public sealed class WriteQueueTests
         Assert.Equal(longOnes + shortOnes, _queue.TakeAll().Count);
         Assert.True(_queue.IsEmpty);
         Assert.True(Add("again", Long));
+    }
+
+    [Fact]
+    public void The_longest_value_is_admitted_beside_others_and_leaves_room_for_short_ones()
+    {
+        Assert.True(Add("long", Long));
+        Assert.True(Add("longest", 64 << 20));
+
+        Assert.False(Add("further", Long));
+        Assert.True(Add("short", 1));
     }
 
     [Fact]

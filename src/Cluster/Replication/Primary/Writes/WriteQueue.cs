@@ -17,10 +17,13 @@ internal sealed class WriteQueue
 {
     public const int MaxWrites = 8192;
 
-    /// <summary>The maximum size of all waiting writes.</summary>
+    /// <summary>The size of all waiting writes at which the queue is full.</summary>
     public const long MaxBytes = 64L << 20;
 
-    /// <summary>The maximum size of the waiting large and slow writes. The rest is reserved for small ones.</summary>
+    /// <summary>
+    /// The same for the large and slow writes. The rest is reserved for small ones. The last write may exceed this
+    /// size, because a value may be longer.
+    /// </summary>
     public const long MaxLargeBytes = MaxBytes / 4 * 3;
 
     /// <summary>The size of a full batch. Its first write, a slow one and a reserved one can exceed it.</summary>
@@ -57,7 +60,7 @@ internal sealed class WriteQueue
     {
         if (
             _smallWrites.Count + _largeWrites.Count + _slowWrites.Count >= MaxWrites
-            || _smallBytes + _largeBytes + write.SizeBytes > MaxBytes
+            || _smallBytes + Math.Min(_largeBytes, MaxLargeBytes) >= MaxBytes
         )
         {
             return false;
@@ -70,7 +73,7 @@ internal sealed class WriteQueue
             return true;
         }
 
-        if (_largeBytes + write.SizeBytes > MaxLargeBytes)
+        if (_largeBytes >= MaxLargeBytes)
         {
             return false;
         }
