@@ -33,21 +33,8 @@ internal sealed class CallLimiters(TimeProvider time)
         new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, OnThreadPool);
 
     /// <summary>Runs a write within the limit, or refuses it as busy.</summary>
-    public async ValueTask<WriteResult> WriteAsync(WriteRequest request, Func<ValueTask<WriteResult>> write)
-    {
-        int bytes = WriteForwardingLimiter.BytesOf(request);
-        if (!await _writes.AcquireAsync(bytes))
-        {
-            return new(WriteOutcome.Busy, Version: default, Node: "", WriteForwardingLimiter.RejectionMessage);
-        }
-
-        try
-        {
-            return await write();
-        }
-        finally
-        {
-            _writes.Release(bytes);
-        }
-    }
+    public Task<WriteResult> WriteAsync(WriteRequest request, Func<Task<WriteResult>> write) =>
+        _writes.RunAsync(request, write, static () =>
+            new(WriteOutcome.Busy, Version: default, Node: "", WriteForwardingLimiter.RejectionMessage)
+        );
 }

@@ -94,9 +94,9 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
 
     public ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)
     {
-        return _limiters.WriteAsync(request, WriteAndCacheAsync);
+        return new(_limiters.WriteAsync(request, WriteAndCacheAsync));
 
-        async ValueTask<WriteResult> WriteAndCacheAsync()
+        async Task<WriteResult> WriteAndCacheAsync()
         {
             long sentAt = _time.GetTimestamp();
             WriteResult result = await _router.WriteAsync(request, SendAsync, cancellationToken);

@@ -43,14 +43,14 @@ internal sealed partial class OperatorCalls(
         }
     }
 
-    public ValueTask<WriteResult> PutLocalAsync(
+    public async ValueTask<WriteResult> PutLocalAsync(
         string? node,
         string key,
         byte[] value,
         string? contentType,
         CancellationToken cancellationToken = default
     ) =>
-        limiters.WriteAsync(Transaction.Of(new Write(key, value, contentType)), async () =>
+        await limiters.WriteAsync(Transaction.Of(new Write(key, value, contentType)), async () =>
             router.ToWriteResult(
                 await SendOnceAsync(node, grains => grains.Data.PutLocalAsync(key, value, contentType))
             )

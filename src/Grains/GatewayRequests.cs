@@ -114,7 +114,10 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
     /// <exception cref="ArgumentException">The write is invalid.</exception>
     public WriteRequest Check(WriteRequest request)
     {
-        if (request.IdempotencyToken is { } token && !IsValidIdempotencyToken(token))
+        if (
+            !IsValidIdempotencyToken(request.IdempotencyToken)
+            || !IsValidIdempotencyToken(request.IdempotencyToken?.Guard)
+        )
         {
             throw new ArgumentException("the idempotency token is not valid");
         }
@@ -242,6 +245,7 @@ internal sealed class GatewayRequests(int maxValueBytes, ICommandEngine? engine)
             && confirmed.All(SystemKeys.IsWellFormedIdempotencyRecord);
     }
 
-    private static bool IsValidIdempotencyToken(IdempotencyToken token) =>
-        SystemKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is { Length: FingerprintBytes };
+    private static bool IsValidIdempotencyToken(IdempotencyToken? token) =>
+        token is null
+        || (SystemKeys.IsWellFormedIdempotencyRecord(token.Key) && token.Fingerprint is { Length: FingerprintBytes });
 }

@@ -21,9 +21,9 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 
 namespace Diststore.HttpApi;
 
@@ -64,20 +64,18 @@ public static class DiststoreHttp
         services.AddSingleton(options);
         services.AddOptions<KestrelServerOptions>().Configure<ServerOptions>(SetLimits);
 
-        // In an orderly stop, running requests finish for as long as the host waits for them.
-        services.AddSingleton(static provider => new ClusterCalls(
-            provider.GetRequiredService<IDiststore>(),
-            provider.GetRequiredService<ServerOptions>().WaitTimes with
-            {
-                MaxStopTime = provider.GetRequiredService<IOptions<HostOptions>>().Value.ShutdownTimeout,
-            },
-            provider.GetRequiredService<TimeProvider>(),
-            provider.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
-        ));
-        services.AddSingleton(static provider => new TransactionSender(
+        // A host with Redis ports has these two already, so that both APIs share them.
+        services.TryAddSingleton(static provider =>
+            ActivatorUtilities.CreateInstance<ClusterCalls>(
+                provider,
+                provider.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping
+            )
+        );
+        services.TryAddSingleton(static provider => new WriteCalls(
             provider.GetRequiredService<ClusterCalls>(),
             Random.Shared
         ));
+        services.AddSingleton<TransactionSender>();
         services.AddSingleton<IdempotentWriter>();
         services.AddSingleton<PrefixDeleter>();
         services.AddSingleton<HttpInstruments>();

@@ -8,6 +8,7 @@ using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
 using Diststore.Server.Access;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Connections.Tls;
 using Diststore.Server.Hosting;
@@ -69,6 +70,10 @@ public static class RedisServer
     internal static void ListenForRedis(this WebApplicationBuilder builder, RedisPort port)
     {
         builder.Services.TryAddSingleton(CreateServices);
+
+        // The HTTP API waits with the Redis ports, so that a process probes an outage once.
+        builder.Services.AddSingleton<ClusterCalls>(static all => all.GetRequiredService<RedisServices>().Cluster);
+        builder.Services.AddSingleton(static all => all.GetRequiredService<RedisServices>().Writes.Calls);
         builder.Services.TryAddSingleton<CommandReporter>();
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<StallMonitor>();
@@ -86,7 +91,7 @@ public static class RedisServer
             services.GetRequiredService<IDiststore>(),
             services.GetRequiredService<IMessageBus>(),
             services.GetService<IRedisLocator>(),
-            server.WaitTimes,
+            services.GetRequiredService<WaitTimes>(),
             services.GetRequiredService<TimeProvider>(),
             Random.Shared,
             services.GetRequiredService<ILogger<RedisServices>>(),

@@ -89,7 +89,8 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         TimeProvider time,
         Action<ServerOptions>? configure = null,
         bool hasRedisPort = true,
-        bool usesLocalCache = false
+        bool usesLocalCache = false,
+        IDiststore? store = null
     )
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -112,7 +113,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             services.GetRequiredService<IRequestStats>()
         ));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(node.Name));
-        builder.Services.AddSingleton<IDiststore>(node).AddSingleton(node.Admin).AddSingleton(node.NamedNodeEntries);
+        builder.Services.AddSingleton(store ?? node).AddSingleton(node.Admin).AddSingleton(node.NamedNodeEntries);
         WebApplication app = builder.Build();
         app.UseDiststore();
         return app;

@@ -39,12 +39,7 @@ internal static class JsonTargets
 
     private static Transaction? Read(byte[] body)
     {
-        ApiProblem? error = TransactionBody.Read(
-            body,
-            MaxValueBytes,
-            HttpTargets.NewAccount(),
-            out Transaction? transaction
-        );
+        ApiProblem? error = TransactionBody.Read(body, MaxValueBytes, out Transaction? transaction);
         Assert.True(error is null != transaction is null, "a body is either read or refused");
         Assert.InRange(error?.Status ?? 400, 400, 499);
         return transaction;

@@ -54,9 +54,9 @@ public sealed class ConcurrencyLimiter(
     }
 
     /// <summary>Runs <paramref name="work"/> within the limit, or calls <paramref name="reject"/>.</summary>
-    public async Task<T> RunAsync<T>(Func<Task<T>> work, Func<T> reject)
+    public async Task<T> RunAsync<T>(Func<Task<T>> work, Func<T> reject, long weight = 1)
     {
-        if (!await AcquireAsync())
+        if (!await AcquireAsync(weight))
         {
             return reject();
         }
@@ -67,7 +67,7 @@ public sealed class ConcurrencyLimiter(
         }
         finally
         {
-            Release();
+            Release(weight);
         }
     }
 

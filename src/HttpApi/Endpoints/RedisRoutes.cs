@@ -10,6 +10,7 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Redis.Commands.Collections;
 using Diststore.Redis.Resp;
+using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.HttpApi.Endpoints;
@@ -17,7 +18,7 @@ namespace Diststore.HttpApi.Endpoints;
 /// <summary>
 /// <c>GET /v1/elements/{key}</c>, <c>/v1/queues</c> and <c>/v1/databases</c>: the data of Redis clients.
 /// </summary>
-internal sealed class RedisRoutes(IDiststore diststore)
+internal sealed class RedisRoutes(ClusterCalls cluster)
 {
     private const int DefaultLimit = 100;
 
@@ -72,7 +73,7 @@ internal sealed class RedisRoutes(IDiststore diststore)
             return;
         }
 
-        Reply<ListResult> page = await diststore.ListAsync(ListQuery.OfTotals, context.RequestAborted);
+        Reply<ListResult> page = await cluster.ListAsync(ListQuery.OfTotals, context.GetClient());
         if (page.Value?.Totals is not { } totals)
         {
             await UnavailableAsync(context, page.Refusal?.Text);
@@ -110,10 +111,10 @@ internal sealed class RedisRoutes(IDiststore diststore)
     {
         Command[] pipeline = [query];
         var request = new CommandRequest([pipeline], ExpectedCost: CommandRequest.MinCostAlone);
-        Reply<PipelineResult[]> answer = await diststore.QueryAsync(request);
+        Reply<PipelineResult[]> answer = await AskAsync(request);
         if (answer.Value is [{ Results: [{ IsOverLimit: true }] }])
         {
-            answer = await diststore.QueryAsync(request with { IsLarge = true });
+            answer = await AskAsync(request with { IsLarge = true });
         }
 
         if (answer.Value is not [{ Results: [var result] }])
@@ -129,6 +130,9 @@ internal sealed class RedisRoutes(IDiststore diststore)
         }
 
         return result.Reply;
+
+        ValueTask<Reply<PipelineResult[]>> AskAsync(CommandRequest attempt) =>
+            cluster.RepeatAsync(() => cluster.Store.QueryAsync(attempt), context.GetClient());
     }
 
     private static ApiProblem? ProblemOf(CommandResult result)

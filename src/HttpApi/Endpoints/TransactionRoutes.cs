@@ -5,7 +5,6 @@ using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
-using Diststore.Server.Limits;
 using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
@@ -25,15 +24,14 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
             return;
         }
 
-        ClientAccount account = context.GetAccount();
-        (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, account);
+        (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, context.GetAccount());
         if (body is null)
         {
             await Problems.WriteAsync(context, error!);
             return;
         }
 
-        error = TransactionBody.Read(body, options.MaxValueBytes, account, out Transaction? transaction);
+        error = TransactionBody.Read(body, options.MaxValueBytes, out Transaction? transaction);
         if (transaction is null)
         {
             await Problems.WriteAsync(context, error!);

@@ -40,6 +40,9 @@ internal sealed class BudgetedBuffer(ClientAccount account, int maxBytes, long? 
     /// <summary>The number of bytes that were added.</summary>
     public int Length { get; private set; }
 
+    /// <summary>The most bytes that the buffer may still have to reserve.</summary>
+    public long UnreservedBytes => (expectedBytes ?? maxBytes) + SegmentBytes - account.HeldBytes;
+
     private int MaxFirstSegmentSize => _fitsOneSegment ? (int)expectedBytes! : SegmentBytes;
 
     // True if the first segment has exactly the expected length of the body, so that ToArray can return it. Allocate
@@ -90,16 +93,14 @@ internal sealed class BudgetedBuffer(ClientAccount account, int maxBytes, long? 
         // body for each running thread.
         byte[] all = new byte[Length];
         int copied = 0;
-        long reserved = 0;
         for (int i = 0; i < _segments.Count; i++)
         {
             int length = Math.Min(SizeOf(i), Length - copied);
             _segments[i].AsSpan(0, length).CopyTo(all.AsSpan(copied));
             copied += length;
-            reserved += SizeOf(i);
         }
 
-        account.Release(reserved - Length);
+        account.Release(account.HeldBytes - Length);
         return all;
     }
 
@@ -133,7 +134,7 @@ internal sealed class BudgetedBuffer(ClientAccount account, int maxBytes, long? 
         int needed = _usedInLastSegment + Math.Min(incomingBytes, MaxFirstSegmentSize);
         int powerOfTwo = (int)BitOperations.RoundUpToPowerOf2((uint)needed);
         int size = Math.Min(MaxFirstSegmentSize, Math.Max(FirstBytes, powerOfTwo));
-        if (!account.TryReserve(size - _firstSegmentSize))
+        if (!TryHold(size))
         {
             return false;
         }
@@ -153,7 +154,7 @@ internal sealed class BudgetedBuffer(ClientAccount account, int maxBytes, long? 
 
     private bool TryAddSegment()
     {
-        if (!account.TryReserve(SegmentBytes))
+        if (!TryHold((_segments.Count + 1L) * SegmentBytes))
         {
             return false;
         }
@@ -162,6 +163,9 @@ internal sealed class BudgetedBuffer(ClientAccount account, int maxBytes, long? 
         _usedInLastSegment = 0;
         return true;
     }
+
+    // The account holds nothing but this body, and may have reserved for it in advance.
+    private bool TryHold(long bytes) => account.TryReserve(Math.Max(0, bytes - account.HeldBytes));
 
     private byte[] Allocate(int size)
     {

@@ -1,4 +1,3 @@
-using Diststore.Core.Model;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Responses;
 using Diststore.Server.Calls;
@@ -7,7 +6,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.HttpApi.Requests;
 
 /// <summary>Sends the write of an HTTP request, as its <c>Idempotency-</c> headers say. Thread-safe.</summary>
-internal sealed class IdempotentWriter(IDiststore diststore, TransactionSender sender)
+internal sealed class IdempotentWriter(TransactionSender sender)
 {
     /// <summary>
     /// Sends the write until it has an outcome. A client that sends <c>Idempotency-Position</c> repeats the write
@@ -16,20 +15,17 @@ internal sealed class IdempotentWriter(IDiststore diststore, TransactionSender s
     public Task<WriteResult> WriteAsync(HttpContext context, Transaction write)
     {
         IHeaderDictionary headers = context.Request.Headers;
-        if (write.IdempotencyToken is not null)
+        bool hasKey = write.IdempotencyToken is not null;
+        if (hasKey)
         {
+            write = (Transaction)write.WithPosition(IdempotencyKeys.ReadPosition(headers));
             if (headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True)
             {
                 write = (Transaction)write.As(Attempt.Repeat);
             }
-
-            if (headers.ContainsKey(KnownHeaders.IdempotencyPosition))
-            {
-                WriteRequest attempt = write.WithPosition(IdempotencyKeys.ReadPosition(headers));
-                return diststore.WriteAsync(attempt, context.RequestAborted).AsTask();
-            }
         }
 
-        return sender.SendAsync(write, context.GetClientGroup(), context.RequestAborted);
+        bool isRepeatedByClient = hasKey && headers.ContainsKey(KnownHeaders.IdempotencyPosition);
+        return sender.SendAsync(write, context.GetClientGroup(), context.RequestAborted, isRepeatedByClient);
     }
 }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using Diststore.HttpApi.Responses;
 using Diststore.Server.Access;
+using Diststore.Server.Calls;
 using Diststore.Server.Limits;
 using Microsoft.AspNetCore.Http;
 using ReadResult = System.IO.Pipelines.ReadResult;
@@ -104,6 +105,8 @@ internal static class RequestBody
     )
     {
         PipeReader reader = request.BodyReader;
+        Task<bool>? reserving = null;
+        bool hasWaited = false;
         try
         {
             while (true)
@@ -115,10 +118,20 @@ internal static class RequestBody
                     account.Receiving.EndWait();
                 }
 
-                ApiProblem? error = Append(buffer, read.Buffer, tooLong);
+                if (reserving is null && buffer.Length + read.Buffer.Length > ClientAccount.FreeBytes)
+                {
+                    reserving = account.Budget.ReserveRestIfScarce(account, buffer.UnreservedBytes);
+                    hasWaited = reserving is { IsCompleted: false };
+                }
+
+                bool hasRoom = reserving is null || await reserving;
+                ApiProblem? error = hasRoom ? Append(buffer, read.Buffer, tooLong) : ApiProblem.Busy;
                 reader.AdvanceTo(read.Buffer.End);
                 if (error is not null || read.IsCompleted)
                 {
+                    // The client may have hung up during the wait, and written again. That shows only behind its body,
+                    // and Kestrel reports it a moment later.
+                    await Task.Delay(hasWaited ? WaitTimes.RetryPause : TimeSpan.Zero, account.Budget.Time);
                     return error;
                 }
             }

@@ -1,7 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Responses;
-using Diststore.Server.Limits;
 
 namespace Diststore.HttpApi.Requests;
 
@@ -12,20 +11,12 @@ internal sealed class TransactionBody
     public OperationArray Operations { get; init; } = [];
 
     /// <summary>
-    /// Converts a body to a transaction. Returns the error, or null. Reserves the memory of the decoded values in
-    /// <paramref name="account"/>.
+    /// Converts a body to a transaction. Returns the error, or null. The decoded values are shorter than the body, so
+    /// its reservation covers them if the caller drops the body before it awaits.
     /// </summary>
-    public static ApiProblem? Read(byte[] body, int maxValueBytes, ClientAccount account, out Transaction? transaction)
+    public static ApiProblem? Read(byte[] body, int maxValueBytes, out Transaction? transaction)
     {
         transaction = null;
-
-        // The decoded values take at most three quarters of the body, because four characters of Base64 become three
-        // bytes.
-        if (!account.TryReserve(body.Length / 4 * 3))
-        {
-            return ApiProblem.Busy;
-        }
-
         if (!JsonBody.TryParse(body, out TransactionBody? request, out ApiProblem? error))
         {
             return error;

@@ -97,7 +97,7 @@ internal sealed class PopAcknowledger
                 Array.ForEach(result.Results, reply => waiting.TryDequeue(out _));
                 left -= result.Results.Length;
             }
-            else if (_cluster.HasStopped)
+            else if (_cluster.StoppingTime >= WaitTimes.Drain)
             {
                 waiting.Clear();
                 return false;
@@ -105,7 +105,6 @@ internal sealed class PopAcknowledger
             else
             {
                 await Task.Delay(WaitTimes.RetryPause, _cluster.Time);
-                await _sender.Calls.Outages.Recovery;
             }
         }
 

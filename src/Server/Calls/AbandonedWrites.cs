@@ -6,7 +6,7 @@ namespace Diststore.Server.Calls;
 /// <summary>
 /// The writes that may still take effect, although their clients no longer wait. The next writes of the same
 /// <em>client group</em> wait for them, because they could be overwritten otherwise. A group is any object that stands
-/// for one access token at one IP address. Thread-safe.
+/// for one access token at one IP address, or for its writes of one key. Thread-safe.
 /// </summary>
 public sealed class AbandonedWrites
 {

@@ -7,8 +7,8 @@ using Diststore.Core.Model.Reads;
 namespace Diststore.Server.Calls;
 
 /// <summary>
-/// The cluster, as the clients of an API see it. Repeats their reads while a <see cref="RequestWait"/> lasts.
-/// Thread-safe.
+/// The cluster, as the HTTP and Redis clients of a process see it. Repeats their reads while a
+/// <see cref="RequestWait"/> lasts. Thread-safe.
 /// </summary>
 [SuppressMessage("Design", "MA0053", Justification = "The Redis ports add their own calls.")]
 public class ClusterCalls
@@ -52,7 +52,7 @@ public class ClusterCalls
     public bool HasStopped => StoppingTime >= Times.MaxStopTime;
 
     /// <summary>The time since <see cref="Stopping"/> was cancelled, or zero.</summary>
-    internal TimeSpan StoppingTime => _stoppingSince is { } since ? Time.GetElapsedTime(since.Value) : TimeSpan.Zero;
+    public TimeSpan StoppingTime => _stoppingSince is { } since ? Time.GetElapsedTime(since.Value) : TimeSpan.Zero;
 
     /// <summary>
     /// The monitor of the reads. Writes have their own, because a primary may refuse writes and still serve reads.
@@ -122,14 +122,14 @@ public class ClusterCalls
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, IWaitingClient client) =>
         RepeatAsync(() => Store.ListAsync(query), client);
 
-    /// <summary>Repeats a call that changes nothing, until it is not refused or its wait ends.</summary>
-    protected async ValueTask<Reply<T>> RepeatAsync<T>(Func<ValueTask<Reply<T>>> call, IWaitingClient? client)
+    /// <summary>Repeats a call that changes nothing, while it may still succeed and its wait lasts.</summary>
+    public async ValueTask<Reply<T>> RepeatAsync<T>(Func<ValueTask<Reply<T>>> call, IWaitingClient? client)
     {
         RequestWait wait = BeginRead(client);
         while (await wait.BeginAttemptAsync())
         {
             Reply<T> reply = await wait.ResultOfAsync(call(), Unanswered);
-            if (!reply.IsRefused)
+            if (!reply.IsRefused || reply.Refusal.Code == RefusalCode.TooLarge)
             {
                 return reply;
             }

@@ -78,9 +78,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
                 one.Results?.Count(static key => key.Outcome == WriteOutcome.Deleted) ?? 0
             );
             WriteResult[] failures = Array.FindAll(results, static one => !one.IsAcknowledged);
-            bool isBusy =
-                failures.Length > 0 && Array.TrueForAll(failures, static one => one.Outcome == WriteOutcome.Busy);
-            if (failures.Length > 0 && !(isBusy && deleted > 0))
+            if (failures.Length > 0)
             {
                 WriteResult worst = failures.MaxBy(static one => one.Outcome == WriteOutcome.Unknown);
                 return Failed(worst.Outcome, worst.Detail, deleted);
@@ -94,14 +92,10 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
             }
 
             bool isTimeUp = deleted > 0 && cluster.Time.GetElapsedTime(began) >= MaxTime;
-            if (after is null || deleted >= limit || isBusy || isTimeUp)
+            if (after is null || deleted >= limit || isTimeUp)
             {
                 LogPosition last = results.Select(static one => one.Version).Append(page.Value.Position).Max();
-                return new(
-                    new WriteResult(WriteOutcome.Done, last, page.Node),
-                    deleted,
-                    HasMore: isBusy || after is not null
-                );
+                return new(new WriteResult(WriteOutcome.Done, last, page.Node), deleted, HasMore: after is not null);
             }
         }
 

@@ -9,37 +9,62 @@ namespace Diststore.Server.Calls;
 /// </summary>
 public sealed class TransactionSender
 {
+    // The limit for the large writes under way. The others wait here in their order. The queues on their way would
+    // refuse some after a short wait, and an unlucky write could be refused until its time is up.
+    private const long MaxLargeBytes = 16L << 20;
+
     private readonly TimeProvider _time;
     private readonly WriteCalls _writes;
     private readonly RequestCoalescer<Transaction, FencedResult> _coalescer;
+    private readonly ConcurrencyLimiter _large;
 
-    /// <inheritdoc cref="WriteCalls(ClusterCalls, Random)"/>
-    public TransactionSender(ClusterCalls cluster, Random random)
+    /// <summary>Creates the sender of a process.</summary>
+    public TransactionSender(ClusterCalls cluster, WriteCalls writes)
     {
         _time = cluster.Time;
-        _writes = new WriteCalls(cluster, random);
+        _writes = writes;
         _coalescer = new(_time, SendGroupAsync, new CommitDelay(_time));
+        _large = new(MaxLargeBytes, maxWaiting: int.MaxValue, cluster.Times.MaxWait, _time);
     }
 
     /// <summary>Sends a write until it has an outcome, or its <see cref="RequestWait"/> ends.</summary>
-    /// <param name="write">The write. If it has an idempotency token, this method sets the position.</param>
+    /// <param name="write">The write.</param>
     /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
     /// <param name="clientGone">Cancelled when the client hangs up. The write is then not sent again.</param>
-    public async Task<WriteResult> SendAsync(Transaction write, object clientGroup, CancellationToken clientGone)
+    /// <param name="isRepeatedByClient">
+    /// True if the client has set the position of its idempotency token. The write then gets one attempt.
+    /// </param>
+    public async Task<WriteResult> SendAsync(
+        Transaction write,
+        object clientGroup,
+        CancellationToken clientGone,
+        bool isRepeatedByClient = false
+    )
     {
         RequestWait wait = _writes.BeginWrite(new CancellableClient(clientGone));
-        if (!await wait.UntilAsync(_writes.Abandoned.Of(clientGroup)))
+        List<object> ownKeys = write.ListKeys().ConvertAll<object>(key => (clientGroup, key));
+        Task earlier = Task.WhenAll(ownKeys.Append(clientGroup).Select(_writes.Abandoned.Of));
+
+        // A client that repeats its write should soon try another process.
+        await wait.UntilAsync(isRepeatedByClient ? earlier.WaitAsync(WaitTimes.Probe, _time) : earlier);
+        if (!earlier.IsCompleted)
         {
             return WriteCalls.NotDone(wait);
         }
 
-        if (write.IdempotencyToken is not null)
+        Task<FencedResult> sending = isRepeatedByClient
+            ? _writes.PassOnAsync(write, clientGone)
+            : SendInTurnAsync(write, wait, clientGone);
+        using CancellationTokenRegistration hangUp = clientGone.Register(OnHangUp);
+
+        // The client's next write can arrive before its hang-up does, above all through a proxy. So the group's next
+        // writes of the same keys wait for a delayed write in any case.
+        await sending.WaitAsync(WaitTimes.MinClientTimeout, _time, clientGone).IgnoreFailure();
+        if (!sending.IsCompleted)
         {
-            return await _writes.RepeatAsync(write, wait, clientGone);
+            ownKeys.ForEach(key => _writes.Abandoned.Add(key, SettleAsync()));
         }
 
-        Task<FencedResult> sending = SendInGroupsAsync(write, wait, clientGone);
-        using CancellationTokenRegistration hangUp = clientGone.Register(OnHangUp);
         (WriteResult result, Task? fencing) = await sending;
         if (fencing is not null)
         {
@@ -57,6 +82,18 @@ public sealed class TransactionSender
         }
 
         async Task SettleAsync() => await ((await sending).Fencing ?? Task.CompletedTask);
+    }
+
+    private Task<FencedResult> SendInTurnAsync(Transaction write, RequestWait wait, CancellationToken clientGone)
+    {
+        return write.SizeBytes > Write.LargeWriteBytes
+            ? _large.RunAsync(SendNowAsync, () => new(WriteCalls.NotDone(wait)), write.SizeBytes)
+            : SendNowAsync();
+
+        Task<FencedResult> SendNowAsync() =>
+            write.IdempotencyToken is null
+                ? SendInGroupsAsync(write, wait, clientGone)
+                : _writes.RepeatAsync(write, wait, clientGone);
     }
 
     private async Task<FencedResult> SendInGroupsAsync(
@@ -84,7 +121,7 @@ public sealed class TransactionSender
                     return new FencedResult(own with { IsReplay = false });
                 }
             }
-            else if (group.Outcome == WriteOutcome.Unavailable)
+            else if (group.Outcome is WriteOutcome.Unavailable or WriteOutcome.Busy)
             {
                 wait.OnFailed(group.Detail, isLarge);
             }

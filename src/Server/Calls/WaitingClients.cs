@@ -5,27 +5,21 @@ namespace Diststore.Server.Calls;
 public sealed class WaitingClients(params IEnumerable<RequestWait> waits) : IWaitingClient
 {
     /// <summary>
-    /// Called when a client has given up. If it is set, the request goes on waiting, because a write must learn its
-    /// outcome.
+    /// Called when all clients have given up. If it is set, the request goes on waiting, because a write must learn its
+    /// outcome. Otherwise the request ends when one client has given up, and the others send theirs again.
     /// </summary>
     internal Action? OnAbandoned { get; set; }
 
     /// <inheritdoc/>
     public bool HasGivenUp(bool isDelayed)
     {
-        bool isAbandoned = false;
-        foreach (RequestWait wait in waits)
+        int gone = waits.Count(static wait => wait.HasClientGivenUp());
+        if (gone == waits.Count())
         {
-            isAbandoned |= wait.HasClientGivenUp();
+            OnAbandoned?.Invoke();
         }
 
-        if (isAbandoned && OnAbandoned is not null)
-        {
-            OnAbandoned();
-            return false;
-        }
-
-        return isAbandoned;
+        return gone > 0 && OnAbandoned is null;
     }
 }
 

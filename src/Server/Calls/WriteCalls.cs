@@ -4,11 +4,12 @@ using Diststore.Core.Model.Writes;
 
 namespace Diststore.Server.Calls;
 
-/// <summary>Finds the outcome of writes through a failover, for the HTTP API or the Redis ports. Thread-safe.</summary>
+/// <summary>Finds the outcome of writes through a failover, for HTTP and Redis clients. Thread-safe.</summary>
 /// <remarks>
 /// A request is sent once. If its answer is lost, it is <em>fenced</em>: the primary returns the results from the
 /// request's idempotency record, or makes sure that the request never runs. The caller then puts each write that was
 /// certainly not done into a new request. Only a write with its client's own idempotency key is repeated as it is.
+/// If its outcome stays unknown, its <see cref="IdempotencyToken.Guard"/> is fenced.
 /// </remarks>
 public sealed class WriteCalls
 {
@@ -70,7 +71,7 @@ public sealed class WriteCalls
     /// </summary>
     public async Task<FencedResult> SendOnceAsync(WriteRequest request, WaitingClients clients)
     {
-        // The write of a client that has gone must not take effect late. But a large command is never cancelled.
+        // The writes of clients that have gone should not take effect late. But a large command is never cancelled.
         // Otherwise a client whose timeout is shorter than the command could never complete it. Nor is a group without
         // a token, whose other clients could then never learn their outcomes.
         using var abandoned = new CancellationTokenSource();
@@ -94,35 +95,41 @@ public sealed class WriteCalls
         };
     }
 
-    /// <summary>
-    /// Sends a write that has its client's idempotency key, until it has an outcome or the wait ends. It is never
-    /// fenced, because the client may repeat it too.
-    /// </summary>
-    public async Task<WriteResult> RepeatAsync(WriteRequest request, RequestWait wait, CancellationToken clientGone)
+    /// <summary>Sends a write with its client's idempotency key, until it has an outcome or the wait ends.</summary>
+    public async Task<FencedResult> RepeatAsync(WriteRequest request, RequestWait wait, CancellationToken clientGone)
     {
         bool isInDoubt = false;
         while (await wait.BeginAttemptAsync() && !clientGone.IsCancellationRequested)
         {
             // The position must be from before the first attempt that may have been done.
-            request = isInDoubt ? request.As(Attempt.Repeat) : request.WithPosition(_recentPosition.Value);
+            request = isInDoubt ? request.As(Attempt.Repeat) : WithGuard(request.WithPosition(_recentPosition.Value));
             WriteResult result = await AttemptAsync(request, wait, clientGone);
             isInDoubt |= result.Outcome == WriteOutcome.Unknown;
             switch (result.Outcome)
             {
+                // If the primary has evaluated a write and is busy, its idempotency records are full, often for
+                // minutes.
                 case WriteOutcome.Unknown or WriteOutcome.Unavailable:
-                case WriteOutcome.Busy when isInDoubt:
+                case WriteOutcome.Busy when isInDoubt || result.Committed is null:
                     wait.OnFailed(result.Detail, request.IsChunked);
                     break;
                 case WriteOutcome.PositionExpired when isInDoubt:
-                    return Forgotten;
+                    return new FencedResult(Forgotten);
                 case WriteOutcome.PositionExpired:
                     break;
                 default:
-                    return result;
+                    return new FencedResult(result);
             }
         }
 
-        return isInDoubt ? Unanswered with { Detail = wait.Reason } : NotDone(wait);
+        return FenceIfUnknown(request, isInDoubt ? Unanswered with { Detail = wait.Reason } : NotDone(wait));
+    }
+
+    /// <summary>Makes one attempt of a write whose client has set the position, and repeats the write itself.</summary>
+    public async Task<FencedResult> PassOnAsync(WriteRequest request, CancellationToken clientGone)
+    {
+        request = WithGuard(request);
+        return FenceIfUnknown(request, await WriteAsync(request, clientGone));
     }
 
     /// <summary>Returns the result of a write whose wait has ended before it was done.</summary>
@@ -130,6 +137,24 @@ public sealed class WriteCalls
         new(WriteOutcome.Unavailable, Version: default, Node: "", wait.Reason);
 
     private static WriteResult Forgotten => Unanswered with { Detail = "the primary no longer remembers its outcome" };
+
+    private WriteRequest WithGuard(WriteRequest request)
+    {
+        IdempotencyToken own = request.IdempotencyToken!;
+        IdempotencyToken guard = NewToken() with { Position = _recentPosition.Value ?? own.Position };
+        return request with { IdempotencyToken = own with { Guard = guard } };
+    }
+
+    private FencedResult FenceIfUnknown(WriteRequest request, WriteResult result)
+    {
+        if (result.Outcome != WriteOutcome.Unknown)
+        {
+            return new FencedResult(result);
+        }
+
+        var guarded = new TransactionGroup(request.ListTransactions(), request.IdempotencyToken!.Guard);
+        return new FencedResult(result, FenceAsync(guarded.AsFence()));
+    }
 
     private async Task<WriteResult> AttemptAsync(WriteRequest request, RequestWait wait, CancellationToken abandoned)
     {

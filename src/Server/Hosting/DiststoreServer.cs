@@ -10,6 +10,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 
 namespace Diststore.Server.Hosting;
 
@@ -35,6 +36,14 @@ public static class DiststoreServer
         services.AddSingleton(options).AddSingleton(options.Limits).AddSingleton(options.Redis);
         services.AddSingleton(options.Configuration).AddSingleton(options.Configuration.Tokens);
         services.AddSingleton(provider => ActivatorUtilities.CreateInstance<AuditLog>(provider, options.AuditsWrites));
+
+        // In an orderly stop, running requests finish for as long as the host waits for them.
+        services.AddSingleton(provider =>
+            options.WaitTimes with
+            {
+                MaxStopTime = provider.GetRequiredService<IOptions<HostOptions>>().Value.ShutdownTimeout,
+            }
+        );
         AddConnections(services, options);
         services.AddSingleton<RequestStats>();
         services.AddSingleton<IRequestStats>(static provider => provider.GetRequiredService<RequestStats>());

@@ -21,18 +21,20 @@ public sealed class ClientAccount
     internal static readonly TimeSpan StallThreshold = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new(); // taken before the lock of the budget
-    private readonly MemoryBudget _budget;
     private readonly Action<string> _close;
     private long _heldBytes; // written under _lock
 
     /// <summary>Creates an account. <paramref name="close"/> gets a reason, and closes the connection.</summary>
     internal ClientAccount(MemoryBudget budget, Action<string> close)
     {
-        _budget = budget;
+        Budget = budget;
         _close = close;
         Receiving = new Transfer(this, budget.Time);
         Sending = new Transfer(this, budget.Time);
     }
+
+    /// <summary>The budget of all accounts.</summary>
+    public MemoryBudget Budget { get; }
 
     /// <summary>The request that is arriving.</summary>
     public Transfer Receiving { get; }
@@ -56,9 +58,9 @@ public sealed class ClientAccount
     {
         get
         {
-            long now = _budget.Time.GetTimestamp();
+            long now = Budget.Time.GetTimestamp();
             long since = now - Math.Max(Receiving.SumWaits(now), Sending.SumWaits(now));
-            return _budget.Time.GetElapsedTime(since, now) >= StallThreshold ? since : null;
+            return Budget.Time.GetElapsedTime(since, now) >= StallThreshold ? since : null;
         }
     }
 
@@ -85,7 +87,7 @@ public sealed class ClientAccount
     /// </summary>
     public void Close(string reason)
     {
-        if (_budget.Remove(this))
+        if (Budget.Remove(this))
         {
             ThreadPool.UnsafeQueueUserWorkItem(_close, reason, preferLocal: false);
         }
@@ -102,7 +104,7 @@ public sealed class ClientAccount
         {
             long total = _heldBytes + bytes;
             bool needsNoBudget = Math.Max(_heldBytes, total) <= FreeBytes;
-            if (!needsNoBudget && !_budget.TryResize(this, Math.Max(0, total - FreeBytes), mode))
+            if (!needsNoBudget && !Budget.TryResize(this, Math.Max(0, total - FreeBytes), mode))
             {
                 return false;
             }

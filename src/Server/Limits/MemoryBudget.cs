@@ -1,3 +1,5 @@
+using Diststore.Core.Concurrency;
+
 namespace Diststore.Server.Limits;
 
 /// <summary>The behaviour of a reservation at the limit.</summary>
@@ -18,20 +20,75 @@ public enum ReservationMode
 
 /// <summary>
 /// Limits the memory that all <see cref="ClientAccount"/>s hold together (<c>Limits:MaxClientMemory</c>), like
-/// <c>maxmemory-clients</c> of Redis. No caller waits for memory, so there is no deadlock. Thread-safe.
+/// <c>maxmemory-clients</c> of Redis. Thread-safe.
 /// </summary>
 public sealed class MemoryBudget(long maxBytes, TimeProvider time)
 {
+    /// <summary>A waiting request disconnects no client during this time, because slow ones may still finish.</summary>
+    internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    /// <summary>The first waiting request looks this often whether it fits.</summary>
+    internal static readonly TimeSpan RoomCheckPeriod = TimeSpan.FromMilliseconds(20);
+
+    private readonly ConcurrencyLimiter _waiting = new(
+        limit: 1,
+        maxWaiting: int.MaxValue,
+        ClientAccount.MaxStall,
+        time,
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private readonly Lock _lock = new();
     private readonly Dictionary<ClientAccount, long> _reservations = []; // bytes, above zero; guarded by _lock
     private long _reservedBytes; // their sum; written under _lock
 
     internal long MaxBytes => maxBytes;
 
-    internal TimeProvider Time => time;
+    /// <summary>The clock.</summary>
+    public TimeProvider Time => time;
 
     /// <summary>The bytes of all accounts, beyond the <see cref="ClientAccount.FreeBytes"/> of each.</summary>
     internal long ReservedBytes => Volatile.Read(ref _reservedBytes);
+
+    /// <summary>
+    /// Decides how a request may go on to arrive. Returns null if it may reserve its memory piece by piece, which keeps
+    /// a slow client from holding much. Otherwise waits in line, and reserves its remaining bytes at once. The task
+    /// returns false if they have not fitted within <see cref="ClientAccount.MaxStall"/>.
+    /// </summary>
+    /// <remarks>
+    /// The waiting requests hold at most a third of the budget, and each asks for at most another third. So they cannot
+    /// block each other. The last eighth stays free for replies.
+    /// </remarks>
+    public Task<bool>? ReserveRestIfScarce(ClientAccount account, long bytes)
+    {
+        long began = time.GetTimestamp();
+        bytes = Math.Min(bytes, maxBytes / 3);
+        return ReservedBytes > maxBytes / 3 ? _waiting.RunAsync(ReserveAsync, static () => false) : null;
+
+        async Task<bool> ReserveAsync()
+        {
+            while (time.GetElapsedTime(began) < ClientAccount.MaxStall && !account.HasEnded)
+            {
+                if (MakeRoom() && account.TryReserve(bytes))
+                {
+                    return true;
+                }
+
+                await Task.Delay(RoomCheckPeriod, time);
+            }
+
+            return false;
+        }
+
+        bool MakeRoom()
+        {
+            long limit = (maxBytes / 8 * 7) - bytes;
+            lock (_lock)
+            {
+                bool isPatient = time.GetElapsedTime(began) < Patience;
+                return isPatient ? _reservedBytes <= limit : TryShrinkTo(limit, account, isForced: false);
+            }
+        }
+    }
 
     /// <summary>Sets the reservation of an account. Returns false if it is refused, or the account has ended.</summary>
     internal bool TryResize(ClientAccount account, long bytes, ReservationMode mode)

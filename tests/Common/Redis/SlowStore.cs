@@ -31,7 +31,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     /// <summary>If set, the result of all writes and of their probes.</summary>
     public WriteResult? WriteRefusal { get; set; }
 
-    /// <summary>If true, queries, their probes and strong reads get no result.</summary>
+    /// <summary>If true, queries, their probes, listings and strong reads get no result.</summary>
     public bool RefusesReads { get; set; }
 
     public string? NotReadyReason => node.NotReadyReason;
@@ -67,7 +67,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus, IRedisLoca
     public async ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         await (BeforeList?.Invoke(query) ?? Task.CompletedTask);
-        return await node.ListAsync(query, cancellationToken);
+        return RefusesReads ? Refusal.Unavailable("no master") : await node.ListAsync(query, cancellationToken);
     }
 
     public async ValueTask<WriteResult> WriteAsync(WriteRequest request, CancellationToken cancellationToken = default)

@@ -90,14 +90,16 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         Assert.Null(await ReadAsync("n"));
     }
 
-    [Fact]
-    public async Task After_a_hang_up_only_the_same_client_waits_and_its_second_write_stays()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task After_a_hang_up_only_the_same_client_waits_and_its_second_write_stays(bool hasOwnKey)
     {
         await StartAsync();
         var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<WriteRequest> frozen = HoldNextRequest(thaw.Task);
         using var hangUp = new CancellationTokenSource();
-        Task first = _sender.SendAsync(Transaction.Of(Put("key", "first")), "client", hangUp.Token);
+        Task first = _sender.SendAsync(TransactionOf(Put("key", "first"), hasOwnKey), "client", hangUp.Token);
         await frozen;
         _time.Advance(WaitTimes.MinClientTimeout);
         await hangUp.CancelAsync();
@@ -110,6 +112,107 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         await Task.WhenAll(first, second);
 
         Assert.Equal("second", await ReadAsync("key"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_write_whose_client_hangs_up_at_once_does_not_overwrite_the_next_one(bool hasOwnKey)
+    {
+        await StartAsync();
+        var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task<WriteRequest> lost = LoseNextAnswer(hasRun: false, until: thaw.Task);
+        using var hangUp = new CancellationTokenSource();
+        Transaction old = TransactionOf(Put("key", "old"), hasOwnKey);
+        Task first = _sender.SendAsync(old, "client", hangUp.Token);
+        await lost;
+        await hangUp.CancelAsync();
+
+        Task<WriteResult> second = SendAsync(Put("key", "new"));
+        Assert.True((await SendAsync(Put("other", "1"))).IsAcknowledged);
+        Assert.False(second.IsCompleted);
+        thaw.SetResult();
+        await Task.WhenAll(first, second);
+        await _server.Node.WriteAsync(await lost);
+
+        Assert.Equal("new", await ReadAsync("key"));
+    }
+
+    [Fact]
+    public async Task A_write_waits_for_a_delayed_one_of_its_key_although_no_hang_up_is_known()
+    {
+        await StartAsync();
+        var time = new TestTime();
+        _sender = SenderOn(new(_store, RedisTestServer.Times, time, default));
+        await SendAsync(Put("key", "first"));
+        var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task<WriteRequest> frozen = HoldNextRequest(thaw.Task);
+
+        // Outside of the test's synchronization context, a timer has had its effect when it returns.
+        Task<WriteResult> old = await Task.Run(() => Task.FromResult(SendAsync(Put("key", "old"), hasOwnKey: true)));
+        await frozen;
+        await Task.Run(() => time.AdvanceAndFire(WaitTimes.MinClientTimeout));
+        Task<WriteResult> next = SendAsync(Put("key", "new"));
+        await SendAsync(Put("other", "1"));
+        thaw.SetResult();
+        await Task.WhenAll(old, next);
+
+        Assert.Equal("new", await ReadAsync("key"));
+    }
+
+    [Fact]
+    public async Task A_shared_request_is_cancelled_only_when_all_its_clients_have_given_up()
+    {
+        await StartAsync();
+        var time = new TestTime();
+        var arrived = new TaskCompletionSource<CancellationToken>();
+        var thaw = new TaskCompletionSource();
+        var store = new SlowStore(_server.Node)
+        {
+            BeforeWrite = (_, cancellation) =>
+            {
+                arrived.TrySetResult(cancellation);
+                return thaw.Task;
+            },
+        };
+        var writes = new WriteCalls(new(store, RedisTestServer.Times, time, default), Random.Shared);
+        using var patient = new CancellationTokenSource();
+        var clients = new WaitingClients(
+            writes.BeginWrite(new CancellableClient(new CancellationToken(canceled: true))),
+            writes.BeginWrite(new CancellableClient(patient.Token))
+        );
+        Task sending = writes.SendOnceAsync(new TransactionGroup([], writes.NewToken()), clients);
+        CancellationToken request = await arrived.Task;
+
+        time.Advance(WaitTimes.DisconnectCheckDelay);
+        Assert.False(clients.HasGivenUp(isDelayed: true));
+        Assert.False(request.IsCancellationRequested);
+        await patient.CancelAsync();
+        Assert.False(clients.HasGivenUp(isDelayed: true));
+        Assert.True(request.IsCancellationRequested);
+
+        thaw.SetResult();
+        await sending;
+    }
+
+    [Fact]
+    public async Task Large_writes_are_sent_in_their_order_and_not_all_at_once()
+    {
+        await StartAsync();
+        var thaw = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _store.OnTransactions = async request =>
+        {
+            await (request.SizeBytes > Write.LargeWriteBytes ? thaw.Task : Task.CompletedTask);
+            return await _server.Node.WriteAsync(request);
+        };
+        byte[] value = new byte[4_000_000];
+
+        Task<WriteResult>[] writes = [.. Enumerable.Range(0, 20).Select(i => SendAsync(new Write($"{i}", value)))];
+        await SendAsync(Put("small", "1"));
+        Assert.Equal(["0", "1", "2", "3", "small"], _requests.SelectMany(static request => request.ListKeys()));
+        thaw.SetResult();
+
+        Assert.All(await Task.WhenAll(writes), static result => Assert.True(result.IsAcknowledged));
     }
 
     [Fact]
@@ -386,13 +489,8 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         Assert.Equal((WriteOutcome.Done, Keys - 2, false), (result.Result.Outcome, result.Deleted, result.HasMore));
     }
 
-    [Theory]
-    [InlineData(WriteOutcome.Busy, WriteOutcome.Done)]
-    [InlineData(WriteOutcome.OverQuota, WriteOutcome.Unknown)]
-    public async Task A_delete_by_prefix_that_fails_midway_does_not_say_that_nothing_was_done(
-        WriteOutcome failure,
-        WriteOutcome expected
-    )
+    [Fact]
+    public async Task A_delete_by_prefix_that_fails_midway_does_not_say_that_nothing_was_done()
     {
         await StartAsync();
         await Task.WhenAll(Enumerable.Range(0, 100).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
@@ -401,13 +499,13 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
                 ? await _server.Node.WriteAsync(new TransactionGroup(request.ListTransactions()[..1]))
                 : SlowStore.NoMaster with
                 {
-                    Outcome = failure,
+                    Outcome = WriteOutcome.OverQuota,
                 };
 
         PrefixDeleteResult result = await DeleteAsync("p/", limit: 100);
 
         Assert.Equal(
-            (expected, Transaction.MaxOperations, true),
+            (WriteOutcome.Unknown, Transaction.MaxOperations, true),
             (result.Result.Outcome, result.Deleted, result.HasMore)
         );
     }
@@ -415,6 +513,16 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     private static Write Put(string key, string value) => new(key, Encoding.ASCII.GetBytes(value));
 
     private static Write Increment(string key) => new(key, Value: null, Kind: WriteKind.Add, Increment: 1);
+
+    private static TransactionSender SenderOn(ClusterCalls cluster) =>
+        new(cluster, new WriteCalls(cluster, Random.Shared));
+
+    private static Transaction TransactionOf(Write write, bool hasOwnKey)
+    {
+        byte[] hash = [.. Guid.NewGuid().ToByteArray(), .. new byte[16]];
+        IdempotencyToken? token = hasOwnKey ? new(SystemKeys.IdempotencyRecord(hash), Fingerprint: hash) : null;
+        return Transaction.Of(write, token);
+    }
 
     // The first write gives the sender a position.
     private async Task StartAsync(Func<NodeSettings, NodeSettings>? settings = null)
@@ -437,17 +545,13 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
             _time,
             _stopping.Token
         );
-        _sender = new TransactionSender(_cluster, Random.Shared);
+        _sender = SenderOn(_cluster);
         Assert.True((await SendAsync(Put("first", "1"))).IsAcknowledged);
         _requests.Clear();
     }
 
-    private Task<WriteResult> SendAsync(Write write, bool hasOwnKey = false)
-    {
-        byte[] hash = [.. Guid.NewGuid().ToByteArray(), .. new byte[16]];
-        IdempotencyToken? token = hasOwnKey ? new(SystemKeys.IdempotencyRecord(hash), Fingerprint: hash) : null;
-        return _sender.SendAsync(Transaction.Of(write, token), "client", default).WaitAsync(Eventually.Timeout);
-    }
+    private Task<WriteResult> SendAsync(Write write, bool hasOwnKey = false) =>
+        _sender.SendAsync(TransactionOf(write, hasOwnKey), "client", default).WaitAsync(Eventually.Timeout);
 
     private Task<PrefixDeleteResult> DeleteAsync(string prefix, int limit, CancellationToken clientGone = default) =>
         new PrefixDeleter(_cluster, _sender)
@@ -505,7 +609,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
         Func<WriteRequest, Task<WriteResult>> answer
     )
     {
-        _sender = new TransactionSender(new(_store, RedisTestServer.Times, new TestTime(), default), Random.Shared);
+        _sender = SenderOn(new(_store, RedisTestServer.Times, new TestTime(), default));
         await SendAsync(new Write("missing", Value: null));
         var collected = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<WriteRequest> held = HoldNextRequest(collected.Task);

@@ -5,6 +5,7 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.Server.Connections;
+using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -53,8 +54,7 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
         }
 
         await AssertBoundedAsync();
-        _time.AdvanceSeconds(2);
-        Assert.Equal(201, await PutAsync("long", 4 * ValueBytes));
+        await AssertLongBodyGetsRoomAsync();
     }
 
     [Fact]
@@ -64,13 +64,16 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
         byte[] request = Encoding.ASCII.GetBytes(headers + new string('v', 2 * ValueBytes));
         for (int i = 0; i < 100; i++)
         {
+            // The server does not read a body that waits for memory, and may disconnect its sender.
             NetworkStream stream = await ConnectAsync();
-            await Record.ExceptionAsync(() => stream.WriteAsync(request).AsTask()); // a refusal can reset the connection
+            _ = Record.ExceptionAsync(() => stream.WriteAsync(request).AsTask());
         }
 
+        var memory = _server.Services.GetRequiredService<MemoryBudget>();
+        await Eventually.TrueAsync(() => memory.ReservedBytes > BudgetBytes / 4 * 3);
+
         await AssertBoundedAsync();
-        _time.AdvanceSeconds(2);
-        Assert.Equal(201, await PutAsync("long", 4 * ValueBytes));
+        await AssertLongBodyGetsRoomAsync();
     }
 
     [Fact, Trait("Category", "long")]
@@ -101,6 +104,19 @@ public sealed class FloodTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.True(grown < 2 * BudgetBytes, $"the heap has grown by {grown >> 20} MiB");
         Assert.Equal(201, await PutAsync("short", 30_000));
         Assert.Equal(200, (await _server.SendAsync("GET", "/v1/kv/short")).Status);
+    }
+
+    // The clock can outrun the server, so a body may reach the end of its wait.
+    private Task AssertLongBodyGetsRoomAsync()
+    {
+        Task<int> put = PutAsync("long", 4 * ValueBytes);
+        return Eventually.TrueAsync("a long body is stored", async () =>
+        {
+            _time.Advance(MemoryBudget.Patience);
+            int? status = put.IsCompleted ? await put : null;
+            put = status == 503 ? PutAsync("long", 4 * ValueBytes) : put;
+            return status == 201;
+        });
     }
 
     private async Task<int> PutAsync(string key, int bytes) =>

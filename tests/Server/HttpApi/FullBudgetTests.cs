@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.HttpApi.Responses;
+using Diststore.Server.Calls;
 using Diststore.Server.Connections;
 using Diststore.Server.Limits;
 using Diststore.Tests.Common;
@@ -58,14 +59,38 @@ public sealed class FullBudgetTests : IAsyncLifetime
         await Eventually.TrueAsync(() => _memory.ReservedBytes == 0);
     }
 
+    [Theory]
+    [InlineData(true, 201)]
+    [InlineData(false, 503)]
+    public async Task A_long_body_waits_and_then_displaces_only_a_stalled_client(bool stalls, int status)
+    {
+        ClientAccount other = _memory.Occupy(_memory.MaxBytes);
+        if (stalls)
+        {
+            other.Receiving.BeginWait(hasDeadline: false);
+        }
+
+        _time.Advance(ClientAccount.StallThreshold);
+        Task<Answer> put = _server.SendAsync("PUT", "/v1/kv/long", body: new string('v', 50_000));
+        await Eventually.TrueAsync(() => _time.HasTimer(MemoryBudget.RoomCheckPeriod));
+        Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/short", body: "v")).Status);
+        Assert.False(other.HasEnded);
+
+        _time.Advance(stalls ? MemoryBudget.Patience : ClientAccount.MaxStall);
+        _time.FireAll(MemoryBudget.RoomCheckPeriod);
+
+        Answer answer = await _time.FireUntilAsync(WaitTimes.RetryPause, put);
+        Assert.Equal((status, stalls), (answer.Status, other.HasEnded));
+    }
+
     [Fact]
     public async Task A_committed_write_never_returns_busy()
     {
-        // The rest suffices for the request, but not for its response too.
-        ClientAccount others = _memory.Occupy(_memory.MaxBytes - 100_000);
+        // The connection's own bytes suffice for the request, but not for its response too.
+        ClientAccount others = _memory.Occupy(_memory.MaxBytes);
         string puts = string.Join(
             ',',
-            Enumerable.Range(0, 64).Select(static i => $$"""{"put":"{{i:D1000}}","value":""}""")
+            Enumerable.Range(0, 64).Select(static i => $$"""{"put":"{{i:D450}}","value":""}""")
         );
         Answer answer = await _server.SendAsync(
             "POST",

@@ -54,27 +54,15 @@ public sealed class InFlightTests : IAsyncLifetime
         string begin = type.StartsWith("mul", StringComparison.Ordinal)
             ? "--b\r\nContent-Disposition: form-data; name=value\r\n\r\n"
             : "value=";
-        NetworkStream[] slow = await Task.WhenAll(
-            Enumerable
-                .Range(0, 12)
-                .Select(async _ =>
-                    await SendAsync(
-                        $"{request} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {2 * Unit}\r\n\r\n{begin}{new string('v', Unit)}"
-                    )
-                )
-        );
-        await Eventually.TrueAsync(() => _memory.ReservedBytes > Unit, () => $"{_memory.ReservedBytes} taken");
-        Assert.InRange(_memory.ReservedBytes, 0, 8 * Unit);
+        string half =
+            $"{request} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {2 * Unit}\r\n\r\n"
+            + begin
+            + new string('v', Unit);
+        await Task.WhenAll(Enumerable.Range(0, 12).Select(_ => SendAsync(half, waits: false)));
 
-        // Memory suffices for at most eight. The others get 503.
-        await Eventually.TrueAsync(
-            () => slow.Count(static stream => stream.Socket.Available > 0) >= 4,
-            static () => "too few were refused"
-        );
-        Answer[] busy = [.. (await Task.WhenAll(slow.Select(stream => TryReadAsync(stream)))).OfType<Answer>()];
-        Assert.InRange(busy.Length, 4, 11);
-        Assert.All(busy, answer => Assert.Equal((503, "1"), (answer.Status, answer.Header("Retry-After"))));
-        Assert.All(busy, answer => Assert.Contains("nothing was done", answer.Body, StringComparison.Ordinal));
+        // The memory does not suffice for all, so some wait.
+        await Eventually.TrueAsync(() => _time.HasTimer(MemoryBudget.RoomCheckPeriod));
+        Assert.InRange(_memory.ReservedBytes, Unit, 7 * Unit);
 
         // Short bodies, reads and routes without memory still work.
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/short", body: new string('s', 30_000))).Status);
@@ -351,25 +339,6 @@ public sealed class InFlightTests : IAsyncLifetime
         {
             return true;
         }
-    }
-
-    // Returns the response if it has arrived.
-    private static async Task<Answer?> TryReadAsync(NetworkStream stream)
-    {
-        using var soon = new CancellationTokenSource(TimeSpan.FromSeconds(3));
-        try
-        {
-            while (stream.Socket.Available == 0)
-            {
-                await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System, soon.Token); // there is no event to wait for
-            }
-        }
-        catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException)
-        {
-            return null;
-        }
-
-        return await Answer.ReadAsync(stream);
     }
 
     private async Task<NetworkStream> SendAsync(string request, bool waits = true, int? port = null)

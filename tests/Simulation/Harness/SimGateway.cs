@@ -65,7 +65,8 @@ internal sealed class SimGateway(
         Pool = new(this, adopt: static _ => null, _clock, new Random(Pump.Random.Next()), logs.CreateLogger(Name));
         _router = new(Pool, logs.CreateLogger<Router<SimNodeConnection>>());
         Store = new SimGatewayStore(Pool, _router, SendAsync);
-        _sender = new(new ClusterCalls(Store, SimRedisClients.UsualTimes, _clock, CancellationToken.None), Pump.Random);
+        var cluster = new ClusterCalls(Store, SimRedisClients.UsualTimes, _clock, CancellationToken.None);
+        _sender = new(cluster, new WriteCalls(cluster, Pump.Random));
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, FetchManyAsync);
         var refresher = new CacheRefresher(_cache, _clock, () => Pool.NodeCount, _reads.RefreshAsync);

@@ -13,9 +13,15 @@ namespace Diststore.Simulation.Workloads;
 /// The <see cref="SimPrograms"/> that write and read as HTTP clients of one process. Each write must be done once and
 /// get its true response, and a write whose client has hung up must not overtake the next one.
 /// </summary>
-internal sealed class SimHttpPrograms(Pump pump, string process, ClusterCalls cluster, SimPrograms all)
+internal sealed class SimHttpPrograms(
+    Pump pump,
+    string process,
+    ClusterCalls cluster,
+    WriteCalls writes,
+    SimPrograms all
+)
 {
-    private readonly TransactionSender _sender = new(cluster, pump.Random);
+    private readonly TransactionSender _sender = new(cluster, writes);
 
     /// <summary>Returns the token of a client's own idempotency key.</summary>
     public static IdempotencyToken NewToken(Pump pump)
@@ -81,7 +87,10 @@ internal sealed class SimHttpPrograms(Pump pump, string process, ClusterCalls cl
         {
             using var hangUp = new CancellationTokenSource();
             Task<WriteResult> writing = _sender.SendAsync(
-                Transaction.Of(new Write(key, Encoding.ASCII.GetBytes($"{number}"))),
+                Transaction.Of(
+                    new Write(key, Encoding.ASCII.GetBytes($"{number}")),
+                    pump.Random.Next(2) == 0 ? NewToken(pump) : null
+                ),
                 clientGroup: key,
                 hangUp.Token
             );

@@ -63,12 +63,9 @@ internal sealed class SimPrograms(Pump pump)
         scheduler.Post(() => SubscribeAsync(process, wantsEvents: true));
         scheduler.Post(() => SubscribeAsync(process, wantsEvents: false));
         scheduler.Post(() => OverwriteAsync(process));
-        new SimHttpPrograms(
-            pump,
-            process.Name,
-            new ClusterCalls(store, times, clock, CancellationToken.None),
-            this
-        ).Start(scheduler);
+        new SimHttpPrograms(pump, process.Name, process.Services.Cluster, process.Services.Writes.Calls, this).Start(
+            scheduler
+        );
         foreach (string kind in (string[])["publish", "script", "event"])
         {
             scheduler.Post(() => PublishAsync(process, kind));

@@ -41,11 +41,10 @@ public sealed class WriteForwardingLimiter(
     public static int BytesOf(WriteRequest request) =>
         request is CommandRequest { IsLarge: true } ? 0 : request.SizeBytes;
 
-    /// <summary>Waits until a write of this size may be forwarded. Returns false if it is rejected.</summary>
-    public ValueTask<bool> AcquireAsync(int bytes) => LimiterFor(bytes).AcquireAsync(bytes);
-
-    /// <summary>Ends a write that <see cref="AcquireAsync"/> has admitted.</summary>
-    public void Release(int bytes) => LimiterFor(bytes).Release(bytes);
-
-    private ConcurrencyLimiter LimiterFor(int bytes) => bytes > Write.LargeWriteBytes ? _large : _small;
+    /// <summary>Forwards a request within the limit, or calls <paramref name="reject"/>.</summary>
+    public Task<T> RunAsync<T>(WriteRequest request, Func<Task<T>> forward, Func<T> reject)
+    {
+        int bytes = BytesOf(request);
+        return (bytes > Write.LargeWriteBytes ? _large : _small).RunAsync(forward, reject, bytes);
+    }
 }

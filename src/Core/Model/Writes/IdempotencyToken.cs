@@ -18,13 +18,18 @@ namespace Diststore.Core.Model.Writes;
 /// request is always <see cref="WriteOutcome.PositionExpired"/>.
 /// </param>
 /// <param name="Attempt">The kind of this attempt.</param>
+/// <param name="Guard">
+/// Only beside a client's own idempotency key: a short-lived token with a random key, which the sender fences to end
+/// its attempts. A fence of the client's key would also refuse the client's own repetitions.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]
 public sealed record IdempotencyToken(
     [property: Id(0)] string Key,
     [property: Id(1)] byte[] Fingerprint,
     [property: Id(2)] TimeSpan? Lifetime = null,
     [property: Id(3)] CommittedPosition? Position = null,
-    [property: Id(4)] Attempt Attempt = Attempt.First
+    [property: Id(4)] Attempt Attempt = Attempt.First,
+    [property: Id(5)] IdempotencyToken? Guard = null
 )
 {
     /// <summary>

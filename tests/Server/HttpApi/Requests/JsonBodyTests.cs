@@ -3,7 +3,6 @@ using System.Text.Json;
 using CsCheck;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
-using Diststore.Server.Limits;
 using Diststore.Tests.Common;
 
 namespace Diststore.Server.Tests.HttpApi.Requests;
@@ -177,18 +176,11 @@ public sealed class JsonBodyTests
     [Theory]
     [InlineData("{\"operations\":[{\"put\":\"k\",\"value\":\"QUFBQUFBQQ==\"}]}")]
     [InlineData("{\"conditions\":[{\"key\":\"k\",\"value\":\"QUFBQUFBQQ==\"}]}")]
-    public void Values_of_a_transaction_have_a_limit_and_count_for_the_memory_limit(string json)
+    public void Values_of_a_transaction_have_a_limit(string json)
     {
-        var memory = new MemoryBudget(1 << 20, new TestTime());
         byte[] body = Encoding.UTF8.GetBytes(json);
-        var account = new ClientAccount(memory, static _ => { });
-        Assert.Null(TransactionBody.Read(body, MaxValueBytes + 1, account, out _));
-        Assert.InRange(account.HeldBytes, MaxValueBytes + 1, body.Length);
-        Assert.Equal(413, TransactionBody.Read(body, MaxValueBytes, account, out _)!.Status);
-
-        memory.Occupy(memory.MaxBytes);
-        ClientAccount none = memory.Occupy(0);
-        Assert.Equal(ProblemType.Busy, TransactionBody.Read(body, MaxValueBytes + 1, none, out _)!.Type);
+        Assert.Null(TransactionBody.Read(body, MaxValueBytes + 1, out _));
+        Assert.Equal(413, TransactionBody.Read(body, MaxValueBytes, out _)!.Status);
     }
 
     [Fact]

@@ -145,7 +145,8 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         return new WriteEvaluation(WriteOutcome.Done, Wrote: needsRecord, Pipelines: pipelines);
     }
 
-    // Returns the outcome of an earlier attempt, or a refusal if that outcome may be forgotten. Otherwise returns null.
+    // Returns the outcome of an earlier attempt, or a refusal if that outcome may be forgotten or the sender has fenced
+    // this attempt. Otherwise returns null.
     private WriteEvaluation? ReplayIfRepeated(WaitingWrite write)
     {
         if (write.Request.IdempotencyToken is not { } token)
@@ -153,18 +154,17 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             return null;
         }
 
-        long expiredThrough = usage.Of(token).ExpiredThrough;
         KeyState record = keys.StateOf(write.RecordKey!);
-        if (record.Value is null || record.Header!.Version.Sequence <= expiredThrough)
+        if (record.Value is null || record.Header!.Version.Sequence <= usage.Of(token).ExpiredThrough)
         {
-            // The position is from before the first attempt, so a record of this request would have a higher sequence.
-            // Such a record may have expired in three cases: the position is missing, the position is on another
-            // timeline, or records with a higher sequence have expired.
-            bool mayHaveLostRecord =
-                token.Position is not { } position
-                || position.Timeline != keys.Timeline
-                || position.Sequence < expiredThrough;
-            return mayHaveLostRecord ? new WriteEvaluation(WriteOutcome.PositionExpired) : null;
+            if (MayHaveLostRecord(token))
+            {
+                return new WriteEvaluation(WriteOutcome.PositionExpired);
+            }
+
+            bool isFenced =
+                token.Guard is { } guard && (MayHaveLostRecord(guard) || keys.StateOf(write.Keys[^2]).Live is not null);
+            return isFenced ? new WriteEvaluation(WriteOutcome.Unavailable, Detail: RefusalText.Abandoned) : null;
         }
 
         if (write.Request is not CommandRequest)
@@ -181,6 +181,14 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
         pipelines = Array.ConvertAll(pipelines, pipeline => pipeline with { HasManyKeys = write.IsLarge });
         return new WriteEvaluation(WriteOutcome.Done, IsReplay: true, Pipelines: pipelines);
     }
+
+    // The position is from before the first attempt, so a record of the token would have a higher sequence. Such a
+    // record may have expired in three cases: the position is missing, the position is on another timeline, or records
+    // with a higher sequence have expired.
+    private bool MayHaveLostRecord(IdempotencyToken token) =>
+        token.Position is not { } position
+        || position.Timeline != keys.Timeline
+        || position.Sequence < usage.Of(token).ExpiredThrough;
 
     private WriteEvaluation? RefusalIfRecordsAreFull(WriteRequest request)
     {

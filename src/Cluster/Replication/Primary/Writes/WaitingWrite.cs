@@ -111,11 +111,16 @@ internal sealed class WaitingWrite(WriteRequest request, NodeInstruments? instru
         return Reply;
     }
 
-    // The key of the idempotency record comes last. A large command reads its keys on demand, because a million keys
-    // would hold up the node's scheduler.
+    // The key of the idempotency record comes last, after that of its guard. A large command reads its keys on demand,
+    // because a million keys would hold up the node's scheduler.
     private static List<string> KeysOf(WriteRequest request)
     {
         List<string> keys = request is CommandRequest { IsLarge: true } ? [] : request.ListKeys();
+        if (request.IdempotencyToken?.Guard is { } guard)
+        {
+            keys.Add(SystemKeys.ShortIdempotencyRecord(guard.Key));
+        }
+
         if (request.IdempotencyToken is { } token)
         {
             keys.Add(token.IsShortLived ? SystemKeys.ShortIdempotencyRecord(token.Key) : token.Key);
