@@ -122,7 +122,7 @@ public sealed class UnackedPopTests
         await server.RedisServices.Pops.AckOrRequeueAsync("0/a", isDelivered: Task.FromResult(false), age: default);
 
         Assert.Equal("[b 2 a 7]", await client.AskAsync("ZRANGE z 0 -1 WITHSCORES"));
-        Assert.Contains("z has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
+        Assert.Contains("* has the member again", Assert.Single(server.Log.AllOf(Dropped)), StringComparison.Ordinal);
     }
 
     [Theory]

@@ -91,7 +91,7 @@ internal static class UnackedPops
 
         if (keys.Find(key) is { } header && CollectionValues.KindOf(header.Format) != kind)
         {
-            return $"{Uri.EscapeDataString(key)} has another type now";
+            return $"{SystemKeys.NameOf(key)} has another type now";
         }
 
         Collection collection = Collection.Open(keys, key, kind, pageBytes);
@@ -103,7 +103,7 @@ internal static class UnackedPops
 
         if (collection.ExpiresAt <= keys.Now)
         {
-            return $"{Uri.EscapeDataString(key)} has expired";
+            return $"{SystemKeys.NameOf(key)} has expired";
         }
 
         foreach (Item item in items)
@@ -120,7 +120,7 @@ internal static class UnackedPops
 
         collection.Save(kind == ValueKind.List ? ListCommands.PushEventOf(side) : "zadd");
         bool areAllBack = collection.Items.Count - countBefore == items.Count;
-        return areAllBack ? null : $"{Uri.EscapeDataString(key)} has the member again";
+        return areAllBack ? null : $"{SystemKeys.NameOf(key)} has the member again";
     }
 
     /// <summary>Deletes the next pops of a flush. Returns the position to go on after; empty at the end.</summary>
