@@ -1,4 +1,3 @@
-using Diststore.Cluster.Context;
 using Diststore.Core.Model;
 
 namespace Diststore.Cluster.Caching;

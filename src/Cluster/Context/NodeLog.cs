@@ -218,7 +218,7 @@ internal static partial class NodeLog
     [LoggerMessage(
         65,
         LogLevel.Warning,
-        "The primary has moved its time by {Correction}, to follow the clocks of other nodes. Synchronize the clocks"
+        "The primary has moved its time by {Correction}, to follow other nodes. Synchronize the clocks"
     )]
     public static partial void TimeCorrected(this ILogger log, TimeSpan correction);
 }

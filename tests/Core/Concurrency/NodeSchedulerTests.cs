@@ -2,6 +2,7 @@ using Diststore.Cluster.Caching;
 using Diststore.Cluster.Context;
 using Diststore.Cluster.Replication;
 using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Storage;

@@ -1,4 +1,4 @@
-namespace Diststore.Cluster.Context;
+namespace Diststore.Core.Model;
 
 /// <summary>
 /// The cluster's time, by which entries expire. It is an anchor plus this process's monotonic time, so neither a wrong
