@@ -87,6 +87,8 @@ internal sealed partial class MasterRegistryGrain(
     public Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary) =>
         _registry.RemoveFromInSyncAsync(epoch, primary);
 
+    public Task<MasterView?> DropWitnessAsync(long epoch, string reason) => _registry.DropWitnessAsync(epoch, reason);
+
     public Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence) =>
         _registry.AddToInSyncAsync(epoch, primary, learner, sequence);
 

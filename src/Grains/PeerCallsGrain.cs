@@ -49,6 +49,9 @@ internal abstract class PeerCallsGrain : Grain, IPeerCallsGrain
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => Target.Replica.ConfirmEpochAsync(request);
 
+    public Task<Reply<WitnessPage>> ReadWitnessLogAsync(WitnessRead request) =>
+        Target.Replica.ReadWitnessLogAsync(request);
+
     public Task<Reply<SyncKind>> StartSyncAsync(SyncStartRequest request) => Target.SyncSource.StartSyncAsync(request);
 
     public Task<Reply<KeyPage>> ReadPageAsync(SyncPageRequest request) => Target.SyncSource.ReadPageAsync(request);

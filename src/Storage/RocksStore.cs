@@ -50,6 +50,7 @@ public sealed partial class RocksStore : IStore
     private readonly StorageInstruments _instruments;
     private readonly FreeSpaceMonitor _freeSpace;
     private readonly Quarantine _quarantine;
+    private readonly WitnessFile _witnessLog;
     private readonly PeriodicTimer _stallTimer;
     private readonly Task _stallChecks;
     private int _disposed;
@@ -63,6 +64,8 @@ public sealed partial class RocksStore : IStore
     {
         _options = options;
         _directory = directory;
+        bool isWitness = opened.State.View?.Witness?.Node.StoreId == opened.Id;
+        _witnessLog = new WitnessFile(options.Path, options.NodeName, isWitness);
         _quarantine = new Quarantine(options, this);
         Id = opened.Id;
         _rocksDb = new RocksDatabase(db, OnFailed, options.RowCacheBytes);
@@ -110,6 +113,9 @@ public sealed partial class RocksStore : IStore
 
     /// <inheritdoc/>
     public IQuarantine Quarantine => _quarantine;
+
+    /// <inheritdoc/>
+    public IWitnessLog WitnessLog => _witnessLog;
 
     /// <inheritdoc/>
     public DiskStats ReadDiskStats() => _instruments.ReadDiskStats();
@@ -516,6 +522,7 @@ public sealed partial class RocksStore : IStore
         }
 
         // Joining threads here would block the caller's scheduler.
+        await RunOnOwnThreadAsync(_witnessLog.Dispose);
         await RunOnOwnThreadAsync(_compactor.Dispose);
         await RunOnOwnThreadAsync(_committer.Dispose);
         _stallTimer.Dispose(); // only now, because both steps above can wait for a stalled write

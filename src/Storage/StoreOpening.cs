@@ -8,8 +8,8 @@ using Diststore.Storage.Rows;
 
 namespace Diststore.Storage;
 
-/// <summary>The id and state that were read from disk.</summary>
-internal sealed record OpenedStore(Guid Id, StoreState State);
+/// <summary>The id, state and format that were read from disk.</summary>
+internal sealed record OpenedStore(Guid Id, StoreState State, int Format);
 
 /// <summary>
 /// Opens a store in two steps. <see cref="CheckFolder"/> only reads, and checks that the store belongs to this cluster
@@ -89,7 +89,7 @@ internal static class StoreOpening
         return false;
     }
 
-    /// <summary>Opens the store for writing, and creates it if it is new.</summary>
+    /// <summary>Opens the store for writing, and creates it if it is new. An older format is upgraded.</summary>
     public static (RocksDbHandle Db, OpenedStore Opened) Open(RocksStoreOptions options, bool isNew)
     {
         RocksDbHandle db = OpenDatabase(options, isReadOnly: false);
@@ -97,10 +97,16 @@ internal static class StoreOpening
         {
             if (isNew)
             {
-                WriteNewIdentity(db, options);
+                WriteIdentity(db, options, Guid.NewGuid());
             }
 
-            return (db, ReadOrThrow(options.Path, () => Load(db)));
+            OpenedStore opened = ReadOrThrow(options.Path, () => Load(db));
+            if (opened.Format != MetaRows.Format)
+            {
+                WriteIdentity(db, options, opened.Id);
+            }
+
+            return (db, opened);
         }
         catch (Exception)
         {
@@ -116,11 +122,11 @@ internal static class StoreOpening
         return ReadOrThrow(options.Path, () => Load(db)).State;
     }
 
-    private static void WriteNewIdentity(RocksDbHandle db, RocksStoreOptions options)
+    private static void WriteIdentity(RocksDbHandle db, RocksStoreOptions options, Guid storeId)
     {
         using var batch = new WriteBatch();
         void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row) => batch.Put(db[ColumnFamily.Meta], name, row);
-        MetaRows.WriteIdentity(Put, options.ClusterId, storeId: Guid.NewGuid());
+        MetaRows.WriteIdentity(Put, options.ClusterId, storeId);
         try
         {
             db.WriteAndFsync(batch);
@@ -133,7 +139,8 @@ internal static class StoreOpening
 
     private static OpenedStore Load(RocksDbHandle db)
     {
-        Guid id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
+        byte[]? identity = db.Get(ColumnFamily.Meta, MetaRows.Identity);
+        Guid id = MetaRows.ReadIdentity(identity).StoreId;
         StoreState state = MetaRows.Read(db);
         ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
         using Iterator rows = db.Scan(ColumnFamily.Pending, new RocksDbReadOptions());
@@ -154,7 +161,7 @@ internal static class StoreOpening
             last = batch.Last;
         }
 
-        return new OpenedStore(id, state with { Pending = pending.ToImmutable() });
+        return new OpenedStore(id, state with { Pending = pending.ToImmutable() }, MetaRows.ReadFormat(identity));
     }
 
     // A store of another format can lack a family. It must be refused, and not be quarantined as damaged.
@@ -181,12 +188,12 @@ internal static class StoreOpening
     private static void CheckFormat(string path, byte[] identityRow)
     {
         int format = ReadOrThrow(path, () => MetaRows.ReadFormat(identityRow));
-        if (format != MetaRows.Format)
+        if (format is < MetaRows.OldestFormat or > MetaRows.Format)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.OtherFormat,
                 $"the data directory {path} was written by another release "
-                    + $"(format {format}, this one reads {MetaRows.Format})"
+                    + $"(format {format}, this one reads {MetaRows.OldestFormat} to {MetaRows.Format})"
             );
         }
     }

@@ -46,6 +46,9 @@ public sealed class MemoryStore : IStore
     private string? _scrubbedThrough; // the last key that the current scrub has read
     private long _scrubbedDigest; // of the entries up to there, including later writes
 
+    /// <inheritdoc/>
+    public IWitnessLog WitnessLog { get; } = new MemoryWitnessLog();
+
     /// <summary>Creates an empty store.</summary>
     /// <param name="id">The random id of the store.</param>
     /// <param name="time">The clock for the age of synced tombstones.</param>

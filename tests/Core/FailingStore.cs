@@ -38,6 +38,8 @@ internal sealed class FailingStore : IStore
     private int _entryReads;
     private readonly ConcurrentQueue<long> _indexReads = new();
 
+    public IWitnessLog WitnessLog => _inner.WitnessLog;
+
     /// <summary>A gate for reads of headers by key.</summary>
     public volatile TaskCompletionSource? HeaderGate;
 

@@ -33,6 +33,20 @@ internal static class MutationSearch
         ["StallsForgotten"] = "RepeatedStalls",
     };
 
+    // The same for WitnessScenarios.
+    private static readonly Dictionary<string, string> ScenariosOfWitness = new()
+    {
+        ["WitnessIgnoredByLearner"] = "DiskLostDuringReturn",
+        ["WitnessKeepsOldLog"] = "DiskLostDuringRestart",
+        ["WitnessLeaseNotAwaited"] = "PrimaryIsCutOff",
+        ["WitnessMissingLogIsEmpty"] = "LogIsMissing",
+        ["WitnessNotChosen"] = "DiskLostDuringRestart",
+        ["WitnessNotSealed"] = "PrimaryIsCutOff",
+        ["WitnessOfAnyStore"] = "WitnessLosesDisk",
+        ["WitnessReplayAppliesTail"] = "PrimaryReturns",
+        ["WitnessReplayDropsOwnTail"] = "DiskLostRightAfterMaster",
+    };
+
     /// <summary>
     /// Runs seeds with one mutation until a seed detects it. Returns that seed and its failure, or null. <paramref
     /// name="knownSeed"/> runs first, alone. Throws if the seed also fails without the bug, because it then proves
@@ -90,6 +104,8 @@ internal static class MutationSearch
         Action scenario = name switch
         {
             _ when SickScenarios.TryGetValue(name, out string? sick) => () => SickMasters.Run(sick, seed),
+            _ when ScenariosOfWitness.TryGetValue(name, out string? story) => () => WitnessScenarios.Run(story, seed),
+            "WitnessRecoveryInOneView" or "WitnessSkippedAtTakeover" => () => WitnessTests.RunLosingDisks(seed),
             "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithReadLease(),
             "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),

@@ -221,4 +221,10 @@ internal static partial class NodeLog
         "The primary has moved its time by {Correction}, to follow other nodes. Synchronize the clocks"
     )]
     public static partial void TimeCorrected(this ILogger log, TimeSpan correction);
+
+    [LoggerMessage(70, LogLevel.Warning, "This node cannot keep the log of a witness: {Reason}")]
+    public static partial void WitnessFailed(this ILogger log, string reason);
+
+    [LoggerMessage(71, LogLevel.Information, "This node replays the log of the witness {Witness}, after {Applied}")]
+    public static partial void Replaying(this ILogger log, string witness, LogPosition applied);
 }

@@ -14,6 +14,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     /// <summary>A stopping master waits this long for a successor, which may have to sync first.</summary>
     public static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
 
+    private const int MinVotersToSpareOne = 3;
+
     private volatile bool _isStopping;
 
     /// <summary>True if the node is stopping. Thread-safe.</summary>
@@ -113,16 +115,21 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         return new RoleResult(Doubt: isDone ? null : $"the registry has not taken the role from {Name}; try again");
     }
 
-    // Repeats until this node is no longer a master (its role is then Cache), or until no candidate remains. A
+    // Repeats until this node is neither a master nor the witness, or until no candidate remains. A
     // candidate is a node that could take the role. A stopping node is no candidate: if all nodes stop at once, the
     // role would otherwise only move between them. A node that does not answer may be a candidate, so the loop waits up
     // to Settings.StallLimit for such nodes.
     private async Task GiveUpRoleWhileCandidateExistsAsync()
     {
         long candidateSeenAt = context.Timestamp;
-        while (roleManager.Role != NodeRole.Cache)
+        while (roleManager.Role != NodeRole.Cache || roleManager.Witness.Own is not null)
         {
             PingReply?[] others = await context.PingOthersAsync();
+            if (!CanVotersSpareThisNode(others))
+            {
+                return;
+            }
+
             if (others.Any(static other => other is { CanTakeRole: true }))
             {
                 candidateSeenAt = context.Timestamp;
@@ -137,7 +144,11 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             }
 
             MasterView view = roleManager.Views.Active!;
-            if (roleManager.Primary is not { } primary)
+            if (roleManager.Role == NodeRole.Cache)
+            {
+                await AskForReleaseAsWitnessAsync(view, others);
+            }
+            else if (roleManager.Primary is not { } primary)
             {
                 await AskRegistryToRemoveSelfAsync(view);
             }
@@ -148,6 +159,30 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             }
 
             await context.Delay(NodeContext.RetryPause);
+        }
+    }
+
+    // If most voters stop, this node keeps its role, and writes wait for its return. Otherwise the last node would
+    // acknowledge writes that only it has, and a majority that starts again without it could not go on.
+    private bool CanVotersSpareThisNode(PingReply?[] others)
+    {
+        int voters = context.Services.Voters().Voters.Length;
+        int staying = others.Count(static other => other is { Voters: not null, IsLeaving: false });
+        return voters < MinVotersToSpareOne || staying > voters / 2;
+    }
+
+    // A primary that stops too needs the witness for its last writes, and may not be the first to return.
+    private async Task AskForReleaseAsWitnessAsync(MasterView view, PingReply?[] others)
+    {
+        if (
+            view.IsWitness(context.Self)
+            && others.Any(other => other is { IsLeaving: false } && other.Id == view.Primary)
+        )
+        {
+            string reason = $"the witness {Name} stops";
+            roleManager.Views.Adopt(
+                await context.CallRegistryAsync(registry => registry.DropWitnessAsync(view.Epoch, reason))
+            );
         }
     }
 

@@ -10,7 +10,9 @@ namespace Diststore.Cluster.Registry;
 /// Decides about failover: a view and the replies of the nodes give the next view. Pure functions. Three rules protect
 /// acknowledged writes:
 /// <list type="number">
-/// <item>Only a member of the in-sync set becomes the primary.</item>
+/// <item>
+/// Only a member of the in-sync set becomes the primary, or a former master that has replayed the witness's log.
+/// </item>
 /// <item>The new primary's log must reach the committed position, because a disk may have lost writes.</item>
 /// <item>A member is removed from the in-sync set only after a remaining member has replied to the latest ping.</item>
 /// </list>
@@ -48,6 +50,11 @@ internal static class FailoverPolicy
             return new FailoverDecision(hasReplied ? RemoveEndedMaintenances(view, detector) : null, detector);
         }
 
+        if (view.Witness is { } witness)
+        {
+            return DecideWithWitness(view, witness, detector, settings, random);
+        }
+
         // A master counts as alive even if it has missed a ping or two. But a member may be removed from the in-sync
         // set only if the master that stays has replied to the latest ping. So both cases below also check for that
         // reply.
@@ -68,19 +75,23 @@ internal static class FailoverPolicy
         return ElectAfterAllMastersStopped(view, detector, random);
     }
 
-    /// <summary>Returns the next view with that primary alone in sync, and a learner if possible.</summary>
-    public static ViewChange NextView(MasterView view, MasterId primary, FailureDetector detector, string reason)
-    {
-        MasterView next = view with
+    /// <summary>
+    /// Returns the next view with that primary alone in sync, and a witness and a learner if possible.
+    /// </summary>
+    public static ViewChange NextView(MasterView view, MasterId primary, FailureDetector detector, string reason) =>
+        AddBestLearner(WithoutOther(view, primary, detector), detector, reason);
+
+    /// <summary>Returns the next view with that primary as the only master, and a witness if possible.</summary>
+    public static MasterView WithoutOther(MasterView view, MasterId primary, FailureDetector detector) =>
+        view with
         {
             Epoch = view.Epoch + 1,
             Primary = primary,
             Other = null,
             OtherInSync = false,
             RestartGrace = null,
+            Witness = WitnessPolicy.Next(view, primary, detector),
         };
-        return AddBestLearner(next, detector, reason);
-    }
 
     /// <summary>Adds a learner to a view that has only a primary, unless no node is eligible.</summary>
     public static ViewChange AddBestLearner(MasterView next, FailureDetector detector, string reason)
@@ -127,6 +138,45 @@ internal static class FailoverPolicy
     /// <summary>Returns whether a master or the restart grace of the view has that store id.</summary>
     public static bool IsMasterOrInGrace(MasterView view, Guid store) =>
         view.Primary.StoreId == store || view.Other?.StoreId == store || view.RestartGrace?.StoreId == store;
+
+    // As with two masters, missed pings alone remove neither the primary nor the witness.
+    private static FailoverDecision DecideWithWitness(
+        MasterView view,
+        Witness witness,
+        FailureDetector detector,
+        RegistrySettings settings,
+        Guid random
+    )
+    {
+        if (!witness.IsRecovering && !detector.IsGone(view.Primary))
+        {
+            if (!detector.Replies.ContainsKey(view.Primary.Name))
+            {
+                return FailoverDecision.KeepView(detector);
+            }
+
+            return WitnessPolicy.FindReasonToDrop(witness, detector) is { } reason
+                ? new FailoverDecision(WitnessPolicy.Drop(view, reason), detector)
+                : DecideAboutOtherMaster(view, detector, settings);
+        }
+
+        FailoverDecision? byRecovery = null;
+        if (WitnessPolicy.FindRecovered(view, detector.Replies.Values) is { } recovered)
+        {
+            MasterView skipped = view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) };
+            byRecovery = ElectInSync(skipped, [recovered], "it has replayed the log of the witness", detector);
+        }
+
+        // Until the former master is elected, the lost primary may return and go on.
+        FailoverDecision decision = byRecovery?.Change is null
+            ? ElectAfterAllMastersStopped(view, detector, random)
+            : byRecovery;
+        return decision with
+        {
+            Change = decision.Change ?? WitnessPolicy.StartRecovery(view, detector),
+            Older = decision.Older ?? byRecovery?.Older,
+        };
+    }
 
     // The primary has replied. Decides about a secondary that is gone, the restart grace or the learner.
     private static FailoverDecision DecideAboutOtherMaster(
@@ -226,7 +276,8 @@ internal static class FailoverPolicy
         List<MasterId> members = [.. view.InSyncSet];
         List<PingReply> returned = [.. members.Select(detector.FindByStore).OfType<PingReply>()];
         bool areAllBack = returned.Count == members.Count;
-        bool waitsForOther = !areAllBack && detector.OutageDuration < StoreWaitLimit;
+        bool lacksWitness = view.Witness is { } witness && detector.FindByStore(witness.Node) is null;
+        bool waitsForOther = (!areAllBack || lacksWitness) && detector.OutageDuration < StoreWaitLimit;
         if (returned.Count == 0 || waitsForOther)
         {
             return FailoverDecision.KeepView(detector);

@@ -38,6 +38,12 @@ internal sealed record FailureDetector
     public IReadOnlyDictionary<string, PingReply> Replies { get; private init; } =
         ImmutableSortedDictionary<string, PingReply>.Empty;
 
+    /// <summary>
+    /// The <see cref="Replies"/>, and the last replies of the nodes that have missed only a ping or two.
+    /// </summary>
+    public IEnumerable<PingReply> RecentReplies =>
+        Replies.Values.UnionBy(Heartbeats.Values.Select(static beat => beat.Reply), static reply => reply.Id.Name);
+
     /// <summary>The time for which no member of the in-sync set has been alive.</summary>
     public TimeSpan OutageDuration => Outage is { } outage ? Now - outage.Since : TimeSpan.Zero;
 
@@ -269,7 +275,7 @@ internal sealed record FailureDetector
 
     private (long Epoch, TimeSpan Since)? OutageUnder(MasterView view)
     {
-        if (view.InSyncSet.Any(IsAlive))
+        if (view.InSyncSet.Any(IsAlive) && !view.IsRecovering)
         {
             return null;
         }

@@ -6,8 +6,8 @@ namespace Diststore.Cluster.Registry;
 
 /// <summary>
 /// One comparison of the two masters in sync. It pings both, with and without a write, until both have written or one
-/// is lost. A delay counts against a master only while the other one works, so shared slowness removes neither.
-/// Registry scheduler only.
+/// is lost. A delay counts against a master only while the other one works, so shared slowness removes neither. A
+/// witness takes the place of the secondary. Registry scheduler only.
 /// </summary>
 /// <remarks>
 /// The comparison counts steps, and reads no clock. So a pause of the registry's own process counts as one step.
@@ -34,7 +34,7 @@ internal sealed class MasterComparison(
     private const int WritesBehindLimit = 4;
 
     private readonly Master _primary = new(view.Primary);
-    private readonly Master _secondary = new(view.Other!);
+    private readonly Master _secondary = new(view.Partner!);
     private int _step;
 
     public MasterView View => view;
@@ -197,7 +197,7 @@ internal sealed class MasterComparison(
 
     private void OnReply(Master master, Master other, PingReply reply, int sentAt)
     {
-        if (reply.Id != master.Id)
+        if (reply.Id != master.Id && !(master == _secondary && view.IsWitness(reply.Id)))
         {
             master.HasRestarted = true;
             return;

@@ -101,8 +101,10 @@ public sealed class MasterRegistry : IRegistry
             return;
         }
 
-        bool haveAllReplied = view.InSyncSet.All(master => _detector.Replies.ContainsKey(master.Name));
-        if ((view.OtherInSync && !haveAllReplied) || Now >= _nextDiskCheck)
+        bool isOneSilent =
+            view.Partner is { } partner
+            && !(_detector.Replies.ContainsKey(view.Primary.Name) && _detector.Replies.ContainsKey(partner.Name));
+        if (isOneSilent || Now >= _nextDiskCheck)
         {
             await CheckMastersAsync(view, reporter: null);
         }
@@ -158,14 +160,15 @@ public sealed class MasterRegistry : IRegistry
             return stored.View;
         }
 
-        // The primary repeats its request, so its disk has no deadline.
-        if (view.OtherInSync)
+        if (view.OtherInSync && !await HasWrittenAsync(primary))
         {
-            PingReply? reply = await PingAsync(primary.Name);
-            if (reply?.Id != primary || !reply.Disk.HasWritten)
-            {
-                return view;
-            }
+            return view;
+        }
+
+        // A registry that has just started knows no node that could be the witness.
+        if (_detector.Members.Count == 0)
+        {
+            await _rounds.NextAsync();
         }
 
         if (view.Other is { } other)
@@ -173,8 +176,22 @@ public sealed class MasterRegistry : IRegistry
             _detector = _detector.WithBackOff(other, Now);
         }
 
-        MasterView next = view with { Epoch = epoch + 1, Other = null, OtherInSync = false };
+        MasterView next = FailoverPolicy.WithoutOther(view, primary, _detector);
         return await ReplaceAsync(stored, new ViewChange(next, "the primary lost the other master", HasEvent: false));
+    }
+
+    /// <inheritdoc/>
+    public async Task<MasterView?> DropWitnessAsync(long epoch, string reason)
+    {
+        StoredView stored = await _storage.ReadAsync();
+        if (stored.View is not { Witness.IsRecovering: false } view || view.Epoch != epoch)
+        {
+            return stored.View;
+        }
+
+        return await HasWrittenAsync(view.Primary)
+            ? await ReplaceAsync(stored, WitnessPolicy.Drop(view, reason))
+            : view;
     }
 
     /// <inheritdoc/>
@@ -192,7 +209,7 @@ public sealed class MasterRegistry : IRegistry
             return view;
         }
 
-        MasterView next = view with { Epoch = epoch + 1, OtherInSync = true };
+        MasterView next = view with { Epoch = epoch + 1, OtherInSync = true, Witness = null };
         return await ReplaceAsync(stored, new ViewChange(next, "the learner is in sync"));
     }
 
@@ -218,7 +235,13 @@ public sealed class MasterRegistry : IRegistry
     public async Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops)
     {
         StoredView stored = await _storage.ReadAsync();
-        if (stored.View is not { } view || view.Epoch != epoch || view.Other != master || view.IsSplitBrain)
+        if (
+            stored.View is not { } view
+            || view.Epoch != epoch
+            || view.Other != master
+            || view.IsSplitBrain
+            || view.IsRecovering
+        )
         {
             return stored.View;
         }
@@ -246,7 +269,7 @@ public sealed class MasterRegistry : IRegistry
             return await ReplaceAsync(stored, replaced);
         }
 
-        MasterView withGrace = view with { Epoch = epoch + 1, Other = null, OtherInSync = false, RestartGrace = grace };
+        MasterView withGrace = FailoverPolicy.WithoutOther(view, view.Primary, detector) with { RestartGrace = grace };
         var change = new ViewChange(withGrace, $"{master.Name} stops, for at most {grace.Duration}");
         return await ReplaceAsync(stored, change);
     }
@@ -264,11 +287,11 @@ public sealed class MasterRegistry : IRegistry
         return new ReportReply(haveBothWritten ? view : await ReadAsync(), haveBothWritten);
     }
 
-    // Joins or starts a check of the view's masters. Returns true if there are two, and both have written.
+    // Joins or starts a check of the primary and its partner. Returns true if there is one, and both have written.
     private Task<bool> CheckMastersAsync(MasterView view, string? reporter)
     {
         _nextDiskCheck = Now + DiskCheckPeriod;
-        if (!view.OtherInSync || view.IsSplitBrain)
+        if (view.Partner is null || view.IsSplitBrain)
         {
             return _checks.JoinAsync(view, () => CheckOnlyMasterAsync(view), out _);
         }
@@ -285,10 +308,11 @@ public sealed class MasterRegistry : IRegistry
         return _checks.JoinAsync(view, () => CompareAsync(comparison), out _);
     }
 
-    // No other node can replace this primary. But if it has restarted, a round elects its new incarnation.
+    // No other node can replace this primary. But if it has restarted, a round elects its new incarnation. A round also
+    // ends a recovery.
     private async Task<bool> CheckOnlyMasterAsync(MasterView view)
     {
-        if (await PingAsync(view.Primary.Name) is { } reply && reply.Id != view.Primary)
+        if (view.IsRecovering || (await PingAsync(view.Primary.Name) is { } reply && reply.Id != view.Primary))
         {
             await _rounds.NextAsync();
         }
@@ -401,7 +425,9 @@ public sealed class MasterRegistry : IRegistry
         if (decision.Change is not null)
         {
             // Decide again with only the nodes that can write: the others must not get a role.
-            decision = FailoverPolicy.Decide(view, await PingWithWriteAsync(lost), _settings(), NewId());
+            // A recovery needs two of them, so it waits for all.
+            FailureDetector writable = await PingWithWriteAsync(decision.Change.Next.IsRecovering ? null : lost);
+            decision = FailoverPolicy.Decide(view, writable, _settings(), NewId());
         }
 
         _detector = decision.Detector;
@@ -520,7 +546,9 @@ public sealed class MasterRegistry : IRegistry
         {
             long epoch = ViewRecovery.NextEpoch(remembered, detector.Replies);
             const string Reason = "the registry had no current record of the masters, and took the one on their disks";
-            await ReplaceAsync(stored, new ViewChange(remembered with { Epoch = epoch }, Reason));
+
+            // A lost view may have dropped the witness, which has then deleted its log.
+            await ReplaceAsync(stored, new ViewChange(remembered with { Epoch = epoch, Witness = null }, Reason));
         }
         else
         {
@@ -579,6 +607,10 @@ public sealed class MasterRegistry : IRegistry
             _log.CallFailed(member, ExceptionText.ReasonOf(e));
         }
     }
+
+    // The primary repeats its request, so its disk has no deadline.
+    private async Task<bool> HasWrittenAsync(MasterId primary) =>
+        await PingAsync(primary.Name) is { Disk.HasWritten: true } reply && reply.Id == primary;
 
     // True if the master replies, and its log reaches both the sequence and the committed position.
     private async Task<bool> HasLogThroughAsync(StoredView stored, MasterId master, long sequence)

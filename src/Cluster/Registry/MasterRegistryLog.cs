@@ -27,6 +27,7 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
             events.NewView(former, change.Next, change.Reason);
         }
 
+        events.WitnessChanged(former, change.Next, change.Reason);
         if (change.LearnerReason is { } learnerReason)
         {
             events.LearnerElected(change.Next.Other!.Name, change.Next.Primary.Name, learnerReason);

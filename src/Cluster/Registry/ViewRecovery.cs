@@ -65,7 +65,8 @@ internal static class ViewRecovery
     /// <summary>
     /// Returns a master that must still reply before a lost view is restored, because that master may know a newer
     /// view; null if all have replied. The members of the in-sync set must reply. So must the candidate, which is a
-    /// learner that the primary has asked the registry to add to that set.
+    /// learner that the primary has asked the registry to add to that set. The former master may have taken over. If
+    /// the recovery is not known to have begun, the witness can tell instead.
     /// </summary>
     public static MasterId? MissingForRecovery(MasterView remembered, FailureDetector detector)
     {
@@ -73,6 +74,11 @@ internal static class ViewRecovery
         if (detector.FindByStore(remembered.Primary)?.Candidate is { } candidate)
         {
             members.Add(candidate);
+        }
+
+        if (remembered.Witness is { } witness && (witness.IsRecovering || detector.FindByStore(witness.Node) is null))
+        {
+            members.Add(witness.Former);
         }
 
         return members.FirstOrDefault(member => detector.FindByStore(member) is null);
@@ -119,7 +125,8 @@ internal static class ViewRecovery
 
         // The registry restores a lost view only after all members of its in-sync set have replied. If one of them
         // never does, the recovery is stuck. An operator may then force the election of a member that did reply.
-        bool isStuck = isViewLost && intactMembers.Length < inSync.Length;
+        bool awaitsFormer = view?.Witness is { } witness && !HasReplied(witness.Former);
+        bool isStuck = isViewLost && (intactMembers.Length < inSync.Length || awaitsFormer);
         if (intactMembers.Length > 0 && !isStuck)
         {
             return Refuse($"{intactMembers[0].Id.Name} was in sync and answers; no acknowledged write is lost yet");
@@ -128,6 +135,17 @@ internal static class ViewRecovery
         if (intactMembers.Length > 0 && !intactMembers.Any(member => member.Id == chosen.Id))
         {
             return Refuse($"{intactMembers[0].Id.Name} was in sync and answers; choose that node");
+        }
+
+        if (
+            !isViewLost
+            && view is { IsSplitBrain: false }
+            && WitnessPolicy.MayRecover(view, writableNodes.Values, committed)
+        )
+        {
+            return Refuse(
+                $"{view.Witness!.Former.Name} and the witness have all acknowledged writes; wait for their recovery"
+            );
         }
 
         if (!acceptsDataLoss)
@@ -142,6 +160,8 @@ internal static class ViewRecovery
             bool wasInSync = inSync.Any(member => member.StoreId == reply.Id.StoreId);
             return wasInSync && (committed is null || !committed.IsMissingIn(reply, view!));
         }
+
+        bool HasReplied(MasterId master) => allNodes.Values.Any(reply => reply.Id.StoreId == master.StoreId);
 
         RoleResult Refuse(string problem) =>
             RoleResult.Refused(RefusalCode.NotAllowed, $"{problem}. {DescribeStores(allNodes.Values)}", stored);

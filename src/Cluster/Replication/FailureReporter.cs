@@ -48,10 +48,10 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
         return reply.HaveBothWritten;
     }
 
-    /// <summary>Waits for a call. Sends a report if this node is one of two masters, and the call is late.</summary>
+    /// <summary>Waits for a call. Sends a report if it is late, and this node is the primary or its partner.</summary>
     public async Task<T> ReportIfLateAsync<T>(MasterView view, Task<T> call)
     {
-        if (view.IsOneOfTwoMasters(context.Self))
+        if (view.IsOneOfTwoDisks(context.Self))
         {
             await call.WaitAsync(context.Settings.Timeouts.Late, context.Time).IgnoreFailure();
             if (!call.IsCompleted)
@@ -63,11 +63,13 @@ internal sealed class FailureReporter(NodeContext context, ViewTracker views)
         return await call;
     }
 
-    /// <summary>Sends a report if this node is one of two masters, and its own disk is late.</summary>
-    public void ReportIfDiskIsLate()
+    /// <summary>
+    /// Sends a report if this node is the primary or its partner, and its own disk is late or has failed.
+    /// </summary>
+    public void ReportIfDiskIsLate(bool hasFailed)
     {
         bool isLate = context.Disk.Writes.Stall >= context.Settings.Timeouts.Late || context.Disk.HasHangingReads;
-        if (isLate && views.Newest is { } view && view.IsOneOfTwoMasters(context.Self))
+        if ((isLate || hasFailed) && views.Newest is { } view && view.IsOneOfTwoDisks(context.Self))
         {
             Report(view, isAboutOwnDisk: true);
         }

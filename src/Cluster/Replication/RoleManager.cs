@@ -43,6 +43,7 @@ internal sealed class RoleManager
         _readSource = new ReadSourceTracker(context.Time, Views, ChooseReadSourceKind);
         ReadLease = new ReadLease(context, Views, VerifyPrimaryAsync);
         Replication = new ReplicationHandler(context, this);
+        Witness = new WitnessHandler(context, Views, ReadLease);
         LostWrites = new LostWritesCheck(context, Views);
         Scrubber = new Scrubber(context, this);
     }
@@ -69,6 +70,8 @@ internal sealed class RoleManager
     public ReadLease ReadLease { get; }
 
     public ReplicationHandler Replication => _context.SchedulerOnly(field);
+
+    public WitnessHandler Witness => _context.SchedulerOnly(field);
 
     public LostWritesCheck LostWrites => _context.SchedulerOnly(field);
 
@@ -193,6 +196,7 @@ internal sealed class RoleManager
 
         _enteredAt = FreshnessTimestamp.Now(_context.Time);
         _learner = null;
+        Witness.OnViewEntered(former, isNewTimeline);
         Backlog.Enter(view.Timeline, _context.State.Applied);
         if (role != NodeRole.Primary)
         {

@@ -34,6 +34,8 @@ internal sealed class FailureReportingStore(
 
     public IQuarantine Quarantine => inner.Quarantine;
 
+    public IWitnessLog WitnessLog => inner.WitnessLog;
+
     public long? RecentFreeBytes => inner.RecentFreeBytes;
 
     public DiskSpace RecentSpace => inner.RecentSpace;

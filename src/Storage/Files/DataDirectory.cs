@@ -36,6 +36,12 @@ public sealed class DataDirectory : IDisposable
     /// <summary>The file with the ids of the access tokens that the node's settings had at its last start.</summary>
     public const string ListedTokensName = "listed-tokens";
 
+    /// <summary>The file with the log of a witness. It belongs to the store.</summary>
+    public const string WitnessName = "diststore.witness";
+
+    /// <summary>The last log of a witness that a forced election has ended. It outlives the store.</summary>
+    public const string SetAsideWitnessName = "witness.set-aside";
+
     private const string LockName = "diststore.lock";
     private const string WatermarkName = "diststore.mark";
     private const string DamageName = "diststore.damaged";
@@ -71,6 +77,7 @@ public sealed class DataDirectory : IDisposable
         "*.sst",
         "*.blob",
         "MANIFEST-*",
+        WitnessName,
         DamageName,
         WatermarkName,
     ];
@@ -204,6 +211,7 @@ public sealed class DataDirectory : IDisposable
                 or ConfigurationName
                 or SetAsideConfigurationName
                 or ListedTokensName
+                or SetAsideWitnessName
                 or QuarantineFolders.FolderName
             );
 

@@ -13,8 +13,14 @@ namespace Diststore.Storage.Rows;
 /// </summary>
 internal static class MetaRows
 {
-    /// <summary>Increase this if the layout of any row changes. A store of another format does not open.</summary>
-    public const int Format = 9;
+    /// <summary>Increase this if the layout of any row changes. Older releases then refuse the store.</summary>
+    public const int Format = 10;
+
+    /// <summary>
+    /// The oldest format that opens. Format 9 lacks the witness at the end of the view's row, and its file. So such a
+    /// store needs only a new number.
+    /// </summary>
+    public const int OldestFormat = 9;
 
     // The keys of the rows. The strings are part of the format on disk and must not change, even where they differ from
     // the names of the properties. The row Identity has the format number, the cluster's name and the store's id.
@@ -271,6 +277,12 @@ internal static class MetaRows
             WriteMaster(row, view.Primary);
             WriteMaster(row, view.Other);
             WriteRestartGraceAndMaintenance(row, view);
+            if (view.Witness is { } witness)
+            {
+                WriteMaster(row, witness.Node);
+                WriteMaster(row, witness.Former);
+                row.Long(witness.LogId).Flag(witness.IsRecovering);
+            }
         }
     }
 
@@ -286,7 +298,16 @@ internal static class MetaRows
         MasterId primary = ReadMaster(ref reader);
         MasterId? other = hasOther ? ReadMaster(ref reader) : null;
         var view = new MasterView(epoch, timeline, primary, other, otherInSync, isForced, isSplitBrain);
-        return ReadRestartGraceAndMaintenance(ref reader, view);
+        view = ReadRestartGraceAndMaintenance(ref reader, view);
+        if (reader.Rest.IsEmpty)
+        {
+            return view;
+        }
+
+        return view with
+        {
+            Witness = new Witness(ReadMaster(ref reader), ReadMaster(ref reader), reader.Long(), reader.Flag()),
+        };
     }
 
     private static void WriteRestartGraceAndMaintenance(RowWriter row, MasterView view)

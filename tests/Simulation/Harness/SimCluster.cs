@@ -59,7 +59,7 @@ internal sealed partial class SimCluster
     {
         options ??= new SimOptions();
         _registryNames = RegistryNames[..options.Registries];
-        _ineligible = options.Ineligible;
+        _ineligible = [.. options.Ineligible, .. options.SmallVoters];
 
         _applied = new AppliedLog(versionsAreUnique: options.Restores);
         _pump = new Pump(seed);
@@ -76,6 +76,8 @@ internal sealed partial class SimCluster
                 .Select(i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _viewLog, logs)
                 {
                     Failed = OnFailed,
+                    Committing = CheckOnTwoDisks,
+                    IsSmallVoter = options.SmallVoters.Contains($"node-{i}"),
                     MaxDrift = options.MaxDrift,
                     Configuration = options.ChangesSettings ? new(_settings) : null,
                 }),
@@ -196,6 +198,9 @@ internal sealed partial class SimCluster
 
     /// <summary>The nodes of the masters in sync, the primary first.</summary>
     public SimNode[] Masters => [.. Storage.View!.InSyncSet.Select(master => GetNode(master.Name))];
+
+    /// <inheritdoc cref="Pump.Require"/>
+    public void Require(bool condition, string problem) => _pump.Require(condition, problem);
 
     public SimNode GetNode(string name) => Nodes.Single(node => node.Name == name);
 
@@ -422,6 +427,18 @@ internal sealed partial class SimCluster
                 Restart(node);
             }
         });
+    }
+
+    private void CheckOnTwoDisks(SimNode primary, LogPosition commit)
+    {
+        bool promisesTwoDisks = Storage.View is { OtherInSync: true } or { Witness: not null };
+        if (promisesTwoDisks && Nodes.All(static node => node.IsDiskIntact))
+        {
+            _pump.Require(
+                Nodes.Any(node => node != primary && node.HasOnDisk(commit)),
+                $"{primary.Name} commits {commit}, which no other disk has; {Storage.View}"
+            );
+        }
     }
 
     private void RemoveIfDown(SimNode node)

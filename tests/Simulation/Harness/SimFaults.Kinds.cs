@@ -144,7 +144,7 @@ internal sealed partial class SimFaults
         }
         else
         {
-            LoseDiskWhenStable(node);
+            LoseDisk(node);
         }
     }
 

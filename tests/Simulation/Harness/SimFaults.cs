@@ -15,13 +15,16 @@ internal sealed partial class SimFaults(
     private static readonly TimeSpan MeanInterval = TimeSpan.FromMilliseconds(700); // between two faults
 
     // A run loses either disks or the registry's view. The cluster may not recover from both at once.
-    private readonly bool _losesDisks = pump.Random.Next(2) == 0;
+    private readonly bool _losesDisks = pump.Random.Next(2) == 0 || options.LosesDisksOften;
 
     private TimeSpan _until;
     private TimeSpan _quietUntil;
 
     // True after a restore, until a second master holds the data.
     private bool _awaitsReplication;
+
+    // The disk that was destroyed last, until two other disks have all data.
+    private (SimNode Node, SimDisk Disk)? _lost;
 
     public void Start(TimeSpan until)
     {
@@ -38,6 +41,11 @@ internal sealed partial class SimFaults(
         if (options.Restores)
         {
             pump.Schedule(TimeSpan.FromSeconds(pump.Random.Next(1, 8)), TakeBackup);
+        }
+
+        for (int i = 0; options.LosesDisksOften && i < 8; i++)
+        {
+            pump.Schedule(until * pump.Random.NextDouble(), () => LoseDisk(PickVictim()));
         }
 
         if (options.RollsBackDisk)
@@ -76,6 +84,7 @@ internal sealed partial class SimFaults(
     // Faults during a failover find the most bugs.
     private void OnView(MasterView view)
     {
+        CheckLostDisk(view);
         if (_awaitsReplication && view.OtherInSync)
         {
             (_awaitsReplication, _quietUntil) = (false, pump.Elapsed);
@@ -239,8 +248,7 @@ internal sealed partial class SimFaults(
         }
     }
 
-    // Ends network faults, slow disks and pauses, and suspends fault injection for a while. The data survives the loss
-    // of a disk only while both masters are in sync and use the current view.
+    // Ends network faults, slow disks and pauses, and suspends fault injection for a while.
     private void Quiesce()
     {
         _quietUntil = pump.Elapsed + TimeSpan.FromSeconds(5);
@@ -257,22 +265,43 @@ internal sealed partial class SimFaults(
         }
     }
 
-    private void LoseDiskWhenStable(SimNode node)
+    // Destroys a disk at any moment, unless the cluster has told its operator that the data is only there.
+    private void LoseDisk(SimNode node)
     {
-        Quiesce();
-        pump.Schedule(TimeSpan.FromSeconds(3), () =>
+        if (_lost is null && node.IsUp && storage.View is { } view && !IsOnlyOn(node.Drive, view))
         {
-            if (pump.Elapsed >= _until || !IsStable())
-            {
-                return;
-            }
-
-            // The primary may be removing the other master. Keep it down until the registry has decided.
-            bool leads = storage.View!.Primary.Name == node.Name;
-            cluster.Kill(node, TimeSpan.FromMilliseconds(leads ? 4000 : pump.Pick([100, 700, 4000])));
-            pump.Schedule(TimeSpan.FromMilliseconds(leads ? 3900 : 0), () => LoseDiskIfOthersHoldAll(node));
-        });
+            _lost = (node, node.Drive);
+            cluster.Kill(node, TimeSpan.FromMilliseconds(pump.Pick([100, 700, 4000])));
+            node.LoseDisk();
+        }
     }
+
+    private void CheckLostDisk(MasterView view)
+    {
+        if (_lost is not var (node, disk))
+        {
+            return;
+        }
+
+        if (IsOnlyOn(disk, view))
+        {
+            // The registry had seen that disk work, and decided to rely on it alone. So the loss was a second fault.
+            pump.Schedule(TimeSpan.Zero, () =>
+            {
+                node.KillProcess();
+                node.ReturnDisk(disk);
+                cluster.StartIfDown(node);
+            });
+            _lost = null;
+        }
+        else if (view.OtherInSync && view.InSyncSet.All(master => master.StoreId != disk.Content.Id))
+        {
+            _lost = null;
+        }
+    }
+
+    private static bool IsOnlyOn(SimDisk disk, MasterView view) =>
+        view is { OtherInSync: false, Witness: null } && view.Primary.StoreId == disk.Content.Id;
 
     private void TakeBackup()
     {
@@ -322,14 +351,6 @@ internal sealed partial class SimFaults(
                 registry.Restart();
             }
         });
-    }
-
-    private void LoseDiskIfOthersHoldAll(SimNode node)
-    {
-        if (!node.IsUp && storage.View!.InSyncSet.Any(master => master.Name != node.Name))
-        {
-            node.LoseDisk();
-        }
     }
 
     private bool IsStable() =>

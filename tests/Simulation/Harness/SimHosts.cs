@@ -29,6 +29,7 @@ internal sealed class SimNode(
         [.. Enumerable.Range(0, 3).Select(static i => new VoterStatus($"voter-{i}", Answers: true))]
     );
 
+    private bool _hasLostData;
     private SimDisk? _disk;
     private SimStore? _store;
     private SimClock? _clock;
@@ -88,6 +89,15 @@ internal sealed class SimNode(
     /// <summary>Called once for each process that fails, with the reason.</summary>
     public Action<SimNode, Exception>? Failed { get; set; }
 
+    /// <summary>Called when this node commits the log through a position, as the primary.</summary>
+    public Action<SimNode, LogPosition>? Committing { get; init; }
+
+    /// <summary>True if the node counts as a voter although it is not eligible.</summary>
+    public bool IsSmallVoter { get; init; }
+
+    /// <summary>True if the node has had only one disk, and that has kept all that it has confirmed.</summary>
+    public bool IsDiskIntact => _disk is not null && StoreGeneration == 1 && !HasRolledBack && !_hasLostData;
+
     public void Start(NodeSettings settings, IReadOnlyList<string> registries)
     {
         Scheduler = new SimScheduler(Pump, Name, Number);
@@ -119,6 +129,7 @@ internal sealed class SimNode(
         {
             TimelineStarted = viewLog.OnTimelineStarted,
             Appending = OnAppending,
+            Applying = OnApplying,
             Stores = _quarantine,
         };
         SimClock clock = _clock;
@@ -128,7 +139,7 @@ internal sealed class SimNode(
             Configuration = Configuration,
             Commands = Commands,
             CommandThread = CommandThread,
-            Voters = () => settings.IsEligible ? Voters : VoterReport.None,
+            Voters = () => settings.IsEligible || IsSmallVoter ? Voters : VoterReport.None,
 
             // The delay lets several batches be applied while a query holds its snapshot.
             NewQueryThread = () => new SimCommandThread(Pump, clock, maxShortDelayMilliseconds: 60),
@@ -188,6 +199,25 @@ internal sealed class SimNode(
     /// <summary>Loses the disk. The next process starts with an empty store.</summary>
     public void LoseDisk() => _disk = null;
 
+    /// <summary>Gives the next process a disk that was thought lost.</summary>
+    public void ReturnDisk(SimDisk disk)
+    {
+        _disk = disk;
+        StoreGeneration++;
+    }
+
+    /// <summary>Deletes the file with the witness's log. The node must be down.</summary>
+    public void LoseWitnessLog()
+    {
+        _hasLostData = true;
+        _disk!.Execute(static store => ((MemoryWitnessLog)store.WitnessLog).Damage(), synced: true, Clock.GetUtcNow());
+    }
+
+    /// <summary>Returns whether the store or the witness's log has the batch that ends there.</summary>
+    public bool HasOnDisk(LogPosition last) =>
+        Disk.State.EpochsWithPending.Contains(last, Disk.State.Last)
+        || ((MemoryWitnessLog)Disk.WitnessLog).Contains(last);
+
     /// <summary>The number of operations that the disk has executed.</summary>
     public int DiskLength => _disk!.Length;
 
@@ -241,6 +271,14 @@ internal sealed class SimNode(
     public void SetWriteErrorRate(double rate) => _store!.WriteErrorRate = rate;
 
     public void JumpWallClock(TimeSpan by) => _clock!.WallError += by;
+
+    private void OnApplying(LogPosition commit)
+    {
+        if (Node is { Role: NodeRole.Primary })
+        {
+            Committing?.Invoke(this, commit);
+        }
+    }
 
     private void OnAppending(Batch batch)
     {

@@ -18,6 +18,12 @@ internal sealed record SimOptions
     /// <summary>The names of the nodes that may not become masters.</summary>
     public IReadOnlyCollection<string> Ineligible { get; init; } = [];
 
+    /// <summary>The names of the nodes that may not become masters either, but count as voters.</summary>
+    public IReadOnlyCollection<string> SmallVoters { get; init; } = [];
+
+    /// <summary>True to destroy a disk every few seconds, and never the registry's view.</summary>
+    public bool LosesDisksOften { get; init; }
+
     /// <summary>True to change <c>MinInSync</c> and the quota during the faults.</summary>
     public bool ChangesSettings { get; init; }
 

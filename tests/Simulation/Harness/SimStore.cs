@@ -40,6 +40,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     /// <summary>Called with each batch that the node begins to append.</summary>
     public Action<Batch>? Appending { get; init; }
 
+    /// <summary>Called with each position through which the node begins to apply.</summary>
+    public Action<LogPosition>? Applying { get; init; }
+
     /// <summary>The stores that the node has set aside.</summary>
     public required SimQuarantine Stores { get; init; }
 
@@ -56,6 +59,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public StoreState State => disk.Content.State;
 
     public IQuarantine Quarantine => this;
+
+    public IWitnessLog WitnessLog => field ??= new SimWitnessLog(disk, pump, time, () => WriteErrorRate);
 
     public long? RecentFreeBytes => disk.RoomBytes - State.LiveBytes;
 
@@ -105,8 +110,10 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<bool> ReconcileLogAsync(long epoch, EpochHistory epochs, LogPosition end) =>
         EnqueueAsync(store => store.ReconcileLogAsync(epoch, epochs, end));
 
-    public ValueTask<StoreState> ApplyAsync(LogPosition commit) =>
-        EnqueueAsync(
+    public ValueTask<StoreState> ApplyAsync(LogPosition commit)
+    {
+        Applying?.Invoke(commit);
+        return EnqueueAsync(
             store =>
             {
                 Batch[] pending = [.. store.State.Pending];
@@ -117,6 +124,7 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
             synced: false,
             State.Pending.Where(batch => batch.Last <= commit).Sum(static batch => batch.CountBytes())
         );
+    }
 
     public async ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
         await EnqueueAsync(async store =>

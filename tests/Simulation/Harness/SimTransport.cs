@@ -55,6 +55,9 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
     public Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary) =>
         CallAsync(r => r.RemoveFromInSyncAsync(epoch, primary));
 
+    public Task<MasterView?> DropWitnessAsync(long epoch, string reason) =>
+        CallAsync(r => r.DropWitnessAsync(epoch, reason));
+
     public Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence) =>
         CallAsync(r => r.AddToInSyncAsync(epoch, primary, learner, sequence));
 

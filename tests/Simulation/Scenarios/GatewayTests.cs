@@ -173,8 +173,10 @@ public sealed class GatewayTests
         _cluster.RunFor(4 * Second);
         Assert.Equal("no node of the cluster answers", Gateway.Pool.NotReadyReason);
         Assert.True(Gateway.Pool.Availability.HasLostPrimary);
+
+        // The failover timeout of 15 s counts from the moment at which the gateway has noticed the outage.
         _cluster.RunFor(4 * Second);
-        Assert.Equal(WriteOutcome.Unavailable, Await(CreateAsync(hasKey: false)).Outcome);
+        Assert.Equal(WriteOutcome.Unavailable, Await(CreateAsync(hasKey: false), within: 12 * Second).Outcome);
 
         Gateway.Join = [_cluster.Nodes[0].Endpoint];
         _cluster.RunFor(10 * Second);

@@ -3,6 +3,7 @@ using Diststore.Cluster.Nodes.Health;
 using Diststore.Cluster.Nodes.Reads;
 using Diststore.Cluster.Nodes.WhoHas;
 using Diststore.Cluster.Replication;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
@@ -41,11 +42,22 @@ internal sealed class PeerHandler(
         context.InvokeAsync(() => versions.ReadQuarantinedIndexAsync(after));
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) =>
-        context.InvokeAsync(() => roleManager.Replication.ReplicateAsync(request));
+        context.InvokeAsync(() =>
+            request.IsForWitness
+                ? roleManager.Witness.ReplicateAsync(request)
+                : roleManager.Replication.ReplicateAsync(request)
+        );
 
     public Task<ReplicateReply> ReconcileLogAsync(ReconcileLogRequest request) =>
         context.InvokeAsync(() => roleManager.Replication.ReconcileLogAsync(request));
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) =>
-        context.InvokeAsync(() => roleManager.Replication.ConfirmAsync(request));
+        context.InvokeAsync(() =>
+            request.IsForWitness
+                ? roleManager.Witness.ConfirmAsync(request)
+                : roleManager.Replication.ConfirmAsync(request)
+        );
+
+    public Task<Reply<WitnessPage>> ReadWitnessLogAsync(WitnessRead request) =>
+        context.InvokeAsync(() => roleManager.Witness.ReadAsync(request));
 }

@@ -250,7 +250,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             return context.Transport.Members;
         }
 
-        return view.InSyncSet.Select(static master => master.Name);
+        return view.Partner is { } partner ? [view.Primary.Name, partner.Name] : [view.Primary.Name];
     }
 
     // Returns the in-sync masters whose stores have not replied, and a master with a restart grace.

@@ -51,8 +51,8 @@ internal sealed class IsolationCheck(NodeContext context)
             return context.Transport.Members.Count == 1;
         }
 
-        // The only master in sync serves all requests without other nodes.
-        return !view.OtherInSync && view.Primary.StoreId == context.Self.StoreId;
+        // A primary without a secondary or a witness serves all requests without other nodes.
+        return view is { OtherInSync: false, Witness: null } && view.Primary.StoreId == context.Self.StoreId;
     }
 
     private async Task PingAllAsync()

@@ -203,7 +203,7 @@ internal sealed class StatusReporter(
             return true;
         }
 
-        Task? fsync = context.Disk.PendingFsync;
+        Task? fsync = roleManager.Witness.ProveDisk() ?? context.Disk.PendingFsync;
         fsync ??= context.Store.AdoptAsync(view, roleManager.Role == NodeRole.Primary).AsTask();
         try
         {
@@ -322,13 +322,18 @@ internal sealed class StatusReporter(
         return warnings;
     }
 
-    // Returns the latest position that this node knows to be committed: the store's applied position or the local
-    // cache's CompleteThrough, whichever is higher. A position counts only if it belongs to the timeline of the store's
-    // view.
+    // Returns the latest position that this node knows to be committed: the highest of the store's applied position,
+    // that of the witness's log, and the local cache's CompleteThrough. A position counts only if it belongs to the
+    // timeline of the store's view.
     private LogPosition FindCommitted(StoreState state)
     {
         Guid? timeline = state.View?.Timeline;
         LogPosition applied = state.Timeline == timeline ? state.Applied : LogPosition.Zero;
+        if (roleManager.Views.Active?.Timeline == timeline && roleManager.Witness.Commit > applied)
+        {
+            applied = roleManager.Witness.Commit;
+        }
+
         LocalCache.CacheState cacheState = cache.CurrentState;
         if (cacheState.Timeline == timeline && cacheState.CompleteThrough is { } through && through > applied)
         {

@@ -70,7 +70,7 @@ internal sealed class InvalidationPoller(
     {
         while (true)
         {
-            roleManager.Reporter.ReportIfDiskIsLate();
+            roleManager.Reporter.ReportIfDiskIsLate(hasFailed: roleManager.Primary is { State.HasStoreFailed: true });
             bool isCurrent = await RefreshAsync();
             datagramMonitor.OnPolled(isCurrent, Period);
             if (isCurrent || roleManager.Views.Newest is null)

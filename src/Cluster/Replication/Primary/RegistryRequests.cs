@@ -35,6 +35,14 @@ internal sealed class RegistryRequests(NodeContext context, PrimaryState primary
     public Task RemoveFromInSyncAsync(MasterView view, Func<bool> isWanted) =>
         AskUntilNewViewAsync(view, isWanted, registry => registry.RemoveFromInSyncAsync(view.Epoch, context.Self));
 
+    /// <summary>Asks to go on without the witness.</summary>
+    public Task DropWitnessAsync(MasterView view, string reason) =>
+        AskUntilNewViewAsync(
+            view,
+            isWanted: static () => true,
+            registry => registry.DropWitnessAsync(view.Epoch, reason)
+        );
+
     /// <summary>Asks to make the secondary the primary.</summary>
     public Task HandOverAsync(MasterView view) =>
         AskUntilNewViewAsync(

@@ -14,7 +14,8 @@ namespace Diststore.Cluster.Replication.Secondary;
 /// <summary>
 /// Syncs this node as the learner of one view. The learner pulls pages of entries from the primary until it has caught
 /// up, and then the primary streams new batches to the learner. The next view adds the learner to the in-sync set, or
-/// replaces the learner. Node scheduler only.
+/// replaces the learner. The former master of a <see cref="Witness"/> replays that log instead of pulling pages, and
+/// in a recovery it then becomes the primary. Node scheduler only.
 /// </summary>
 internal sealed class Learner(NodeContext context, RoleManager roleManager, MasterView view)
 {
@@ -28,6 +29,9 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private readonly RetryLog _syncStarts = new();
     private readonly long _startedAt = context.Timestamp;
 
+    private readonly WitnessReplay? _replay =
+        view.Witness?.Former.StoreId == context.Self.StoreId ? new(context, roleManager.Views, view) : null;
+
     // The number of the current attempt to sync. It is sent to the primary, so that the primary can ignore a late
     // request of an earlier attempt.
     private long _attempt;
@@ -38,7 +42,12 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private bool _isFullSync;
 
     /// <summary>The progress under this view, across all attempts.</summary>
-    public LearnerReport Report => new(_pagesFetched, _hasCaughtUp, _isFullSync, IsStreaming);
+    public LearnerReport Report =>
+        new(_pagesFetched, _hasCaughtUp, _isFullSync, IsStreaming)
+        {
+            HasFailedReplay = _replay?.HasFailed == true,
+            RecoveredEpoch = view.IsRecovering && _hasCaughtUp ? view.Epoch : 0,
+        };
 
     /// <summary>
     /// The progress as it is shown to operators. Thread-safe, but the numbers are not read atomically.
@@ -63,7 +72,15 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     {
         while (ShouldContinue)
         {
-            if (await SyncAsync() is { } applied)
+            if (view.IsRecovering)
+            {
+                // The report makes the registry look at once, and not only in its next round.
+                if (_hasCaughtUp || await ReplayAsync(_replay!))
+                {
+                    roleManager.Reporter.Report(view);
+                }
+            }
+            else if (await SyncAsync() is { } applied)
             {
                 await StreamAsync(applied);
                 IsStreaming = false;
@@ -95,6 +112,11 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             return null;
         }
 
+        if (_replay is not null)
+        {
+            return await ReplayAsync(_replay) ? context.State.Applied : null;
+        }
+
         SyncKind kind = reply.Value;
         _isFullSync = kind == SyncKind.Full;
 
@@ -123,6 +145,32 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         }
 
         return context.State.Applied;
+    }
+
+    // Returns true once this node has all batches of the witness.
+    private async Task<bool> ReplayAsync(WitnessReplay replay)
+    {
+        if (_syncStarts.OnFailure(nameof(WitnessReplay)))
+        {
+            context.Log.Replaying(view.Witness!.Node.Name, context.State.Applied);
+            context.Events.Syncing(view.Witness.Node.Name, SyncKind.Changes);
+        }
+
+        while (ShouldContinue && await replay.NextAsync() is { } page)
+        {
+            int entries = page.Batches.Sum(static batch => batch.Entries.Length);
+            _pagesFetched++;
+            EntriesReceived += entries;
+            _changesThrough = context.State.Applied.Sequence;
+            context.Instruments.Synced(SyncKind.Changes, entries);
+            if (page.IsComplete)
+            {
+                _hasCaughtUp = true;
+                return true;
+            }
+        }
+
+        return false;
     }
 
     // Pulls all entries in key order. Returns the sequence after which changes must be pulled next, or null on failure.

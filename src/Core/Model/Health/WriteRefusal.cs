@@ -28,7 +28,7 @@ public enum WriteRefusal
     /// <summary>The primary cannot write to its disk, and no other master can take over.</summary>
     DiskFailed = 6,
 
-    /// <summary>The secondary does not answer the primary, and is still in the in-sync set.</summary>
+    /// <summary>The secondary or the witness does not answer the primary, and the view still names it.</summary>
     SecondaryLost = 7,
 
     /// <summary>Fewer masters are in sync than <c>Masters:MinInSync</c> requires.</summary>
@@ -103,6 +103,8 @@ public static class RefusalText
     {
         string primary = observation.View is { } view ? $"the primary {view.Primary.Name}" : "the primary";
         string secondary = observation.View?.Other is { } other ? $"the secondary {other.Name}" : "the secondary";
+        Witness? witness = observation.View?.Witness;
+        string partner = witness is null ? secondary : $"the witness {witness.Node.Name}";
         IEnumerable<MasterId> inSyncSet = observation.View?.InSyncSet ?? [];
         string inSync = string.Join(", ", inSyncSet.Select(static master => master.Name));
         return refusal switch
@@ -112,6 +114,12 @@ public static class RefusalText
             WriteRefusal.NoMasters => $"there are no masters, and none were elected: {OfRegistry(observation)}",
             WriteRefusal.ClustersDiffer => observation.Conflict!,
             WriteRefusal.SplitBrainDetected => SplitBrain,
+            WriteRefusal.MastersMissing
+            or WriteRefusal.PrimarySilent
+            or WriteRefusal.PrimaryChanging when witness is { IsRecovering: true } =>
+                $"{primary} is lost, and {witness.Former.Name} recovers its writes from {partner}",
+            WriteRefusal.MastersMissing when witness is not null && observation.DamagedNode is null =>
+                $"no in-sync master is alive ({inSync}): start it, or both {witness.Former.Name} and {partner}",
             WriteRefusal.MastersMissing when observation.DamagedNode is { } node =>
                 $"no in-sync master is alive ({inSync}): {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.MastersMissing => $"no in-sync master is alive ({inSync})",
@@ -127,9 +135,9 @@ public static class RefusalText
                 $"no in-sync master has kept running ({inSync}); one that is back becomes the primary soon",
             WriteRefusal.DiskFailed => DiskFailed,
             WriteRefusal.SecondaryLost when observation.Registry == RegistryState.Working =>
-                $"{primary} has lost {secondary}; it continues alone soon",
+                $"{primary} has lost {partner}; it continues alone soon",
             WriteRefusal.SecondaryLost =>
-                $"{primary} has lost {secondary}, and it cannot continue alone: {OfRegistry(observation)}",
+                $"{primary} has lost {partner}, and it cannot continue alone: {OfRegistry(observation)}",
             WriteRefusal.TooFewInSync => TooFewInSync,
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,

@@ -20,6 +20,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     private const string SplitBrainKind = "split-brain";
     private const string ConfigurationKind = "configuration";
     private const string DiskKind = "disk";
+    private const string WitnessKind = "witness";
     private const string LimpingKind = "limping";
     private const string LostWritesKind = "lost-writes";
     private const string NoMastersKind = "no-masters";
@@ -174,6 +175,28 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             OutOfSync(former.Other!.Name, reason, view.Epoch);
         }
     }
+
+    // Records what a new view changes about the witness. A second master in sync replaces the witness without an event.
+    internal void WitnessChanged(MasterView? former, MasterView view, string reason)
+    {
+        if (view.Witness is not { } witness)
+        {
+            if (former?.Witness is not null && !view.OtherInSync)
+            {
+                Warning(WitnessKind, $"Writes are on one disk, that of {view.Primary.Name}", reason);
+            }
+        }
+        else if (witness.LogId != former?.Witness?.LogId)
+        {
+            Info(WitnessKind, $"{witness.Node.Name} is the witness", $"it keeps each write for {witness.Former.Name}");
+        }
+        else if (witness.IsRecovering && !former.IsRecovering)
+        {
+            Warning(WitnessKind, $"{witness.Former.Name} recovers the writes from {witness.Node.Name}", reason);
+        }
+    }
+
+    internal void WitnessFailed(string reason) => Bad(WitnessKind, $"{node} cannot keep the log of a witness", reason);
 
     // The text names the primary, because in a failover this event precedes that of TookOver.
     internal void LearnerElected(string learner, string primary, string reason)

@@ -36,6 +36,13 @@ public interface IRegistry
     Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary);
 
     /// <summary>
+    /// Drops the witness of that epoch, for the primary or for the witness itself. Writes are then on one disk, so the
+    /// registry must first see the primary write.
+    /// </summary>
+    [Alias("DropWitness"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> DropWitnessAsync(long epoch, string reason);
+
+    /// <summary>
     /// Adds a learner to the in-sync set, for the primary of that epoch. Refused unless the learner answers that its
     /// log reaches <paramref name="sequence"/>.
     /// </summary>

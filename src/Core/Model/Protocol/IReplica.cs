@@ -1,6 +1,6 @@
 namespace Diststore.Core.Model.Protocol;
 
-/// <summary>The calls of the primary to the other master.</summary>
+/// <summary>The calls to the nodes that store the batches of the primary: the other master, and the witness.</summary>
 [Alias("diststore.IReplica")]
 public interface IReplica
 {
@@ -15,4 +15,10 @@ public interface IReplica
     /// <summary>Asks whether the epoch is still the newest.</summary>
     [Alias("ConfirmEpoch"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request);
+
+    /// <summary>
+    /// Reads the witness's log, for the former master. A damaged log is <see cref="RefusalCode.Gone"/>.
+    /// </summary>
+    [Alias("ReadWitnessLog"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<Reply<WitnessPage>> ReadWitnessLogAsync(WitnessRead request);
 }

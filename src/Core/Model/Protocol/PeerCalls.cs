@@ -17,12 +17,13 @@ public sealed record PeerCalls(
         where T : IPeer, IPrimary, IReplica, ISyncSource, INodeAdmin, INodeEntries =>
         new(node, node, node, node, node, node);
 
-    /// <summary>Makes one of the three calls that can be large. The type of the request selects it.</summary>
+    /// <summary>Makes one of the calls that can be large. The type of the request selects it.</summary>
     public async Task<object> CallAsync(object request) =>
         request switch
         {
             ForwardedWrite write => await Primary.WriteAsync(write),
             CommandRequest query => await Primary.QueryAsync(query),
+            WitnessRead read => await Replica.ReadWitnessLogAsync(read),
             _ => await Replica.ReplicateAsync((ReplicateRequest)request),
         };
 }

@@ -11,12 +11,16 @@ namespace Diststore.Core.Model.Protocol;
 /// <param name="HasCaughtUp">True if it has caught up with the primary at least once.</param>
 /// <param name="IsFullSync">True if it fetches all data, and not only changes.</param>
 /// <param name="IsStreaming">True if it receives batches.</param>
+/// <param name="HasFailedReplay">True if it is the former master, and cannot replay the witness's log.</param>
+/// <param name="RecoveredEpoch">The epoch of the recovery that it has completed; zero if there is none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
 public sealed record LearnerReport(
     [property: Id(0)] long PagesFetched,
     [property: Id(1)] bool HasCaughtUp,
     [property: Id(2)] bool IsFullSync,
-    [property: Id(3)] bool IsStreaming
+    [property: Id(3)] bool IsStreaming,
+    [property: Id(4)] bool HasFailedReplay = false,
+    [property: Id(5)] long RecoveredEpoch = 0
 );
 
 /// <summary>A node's identity and state, for the registry and for operators.</summary>
@@ -100,6 +104,9 @@ public sealed record PingReply(
 
     /// <summary>True if the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;
+
+    /// <summary>True if the node is neither eligible nor a voter.</summary>
+    public bool IsCacheOnly => !IsEligible && Voters is null;
 
     /// <summary>The node's quarantined stores that are damaged and may hold replicated entries.</summary>
     public IEnumerable<QuarantinedStore> DamagedStores =>

@@ -65,7 +65,7 @@ public sealed record Batch(
 [GenerateSerializer, Immutable, Alias("diststore.applieddigest")]
 public readonly record struct AppliedDigest([property: Id(0)] LogPosition Position, [property: Id(1)] long Digest);
 
-/// <summary>Sends a batch and the committed position to the other master.</summary>
+/// <summary>Sends a batch and the committed position to the other master, or to the witness.</summary>
 /// <param name="View">The primary's view.</param>
 /// <param name="To">The incarnation that the message is for.</param>
 /// <param name="Batch">The batch; <see langword="null"/> if only the committed position is new.</param>
@@ -74,13 +74,15 @@ public readonly record struct AppliedDigest([property: Id(0)] LogPosition Positi
 /// may apply it too.
 /// </param>
 /// <param name="Digest">The digest of the primary's data at <paramref name="Commit"/>.</param>
+/// <param name="IsForWitness">True if the message is for the witness. The same node may also be the learner.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicaterequest")]
 public sealed record ReplicateRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId To,
     [property: Id(2)] Batch? Batch,
     [property: Id(3)] LogPosition Commit,
-    [property: Id(4)] AppliedDigest Digest = default
+    [property: Id(4)] AppliedDigest Digest = default,
+    [property: Id(5)] bool IsForWitness = false
 );
 
 /// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="ReconcileLogRequest"/>.</summary>
@@ -111,9 +113,13 @@ public sealed record ReconcileLogRequest(
     [property: Id(3)] LogPosition End
 );
 
-/// <summary>Asks the other master whether the epoch of this view is still the newest.</summary>
+/// <summary>Asks the other master or the witness whether the epoch of this view is still the newest.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.confirmrequest")]
-public sealed record ConfirmRequest([property: Id(0)] MasterView View, [property: Id(1)] MasterId To);
+public sealed record ConfirmRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId To,
+    [property: Id(2)] bool IsForWitness = false
+);
 
 /// <summary>A master's yes or no to a request, with the newest view that this master knows.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.masterreply")]

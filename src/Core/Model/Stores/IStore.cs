@@ -33,6 +33,9 @@ public interface IStore : IAsyncDisposable
     /// <summary>The node's quarantined stores.</summary>
     IQuarantine Quarantine { get; }
 
+    /// <summary>The batches that the node keeps as a witness.</summary>
+    IWitnessLog WitnessLog { get; }
+
     /// <summary>
     /// The free bytes of the disk, as measured up to some seconds ago; null if unknown. Never waits for the disk.
     /// Thread-safe.

@@ -40,6 +40,7 @@ public sealed record MasterId(
 /// <param name="RestartGrace">The restart grace of a stopped master, if any.</param>
 /// <param name="Maintenance">The masters for which an operator announced a short stop.</param>
 /// <param name="ClusterIdentity">The <see cref="Views.ClusterIdentity"/>.</param>
+/// <param name="Witness">The witness, if any. Only a view without a secondary has one.</param>
 [GenerateSerializer, Immutable, Alias("diststore.view")]
 public sealed record MasterView(
     [property: Id(0)] long Epoch,
@@ -51,9 +52,30 @@ public sealed record MasterView(
     [property: Id(6)] bool IsSplitBrain = false,
     [property: Id(7)] RestartGrace? RestartGrace = null,
     [property: Id(8)] Maintenance? Maintenance = null,
-    [property: Id(9)] Guid ClusterIdentity = default
+    [property: Id(9)] Guid ClusterIdentity = default,
+    [property: Id(10)] Witness? Witness = null
 )
 {
+    /// <inheritdoc cref="Witness.IsRecovering"/>
+    internal bool IsRecovering => Witness is { IsRecovering: true };
+
+    /// <summary>
+    /// The secondary or the witness: the node whose disk has each acknowledged write besides the primary's. It is null
+    /// if writes are on one disk, and during a recovery.
+    /// </summary>
+    internal MasterId? Partner
+    {
+        get
+        {
+            if (OtherInSync)
+            {
+                return Other;
+            }
+
+            return IsRecovering ? null : Witness?.Node;
+        }
+    }
+
     /// <summary>The masters that hold every acknowledged write, the primary first.</summary>
     public IEnumerable<MasterId> InSyncSet
     {
@@ -71,6 +93,15 @@ public sealed record MasterView(
     internal bool IsOneOfTwoMasters(MasterId node) => OtherInSync && (Primary == node || Other == node);
 
     /// <summary>
+    /// Returns whether that node is the primary or its <see cref="Partner"/>, and the other one exists.
+    /// </summary>
+    internal bool IsOneOfTwoDisks(MasterId node) =>
+        Partner is { } partner && (Primary == node || partner == node || IsWitness(node));
+
+    /// <summary>Returns whether the store of that node is the witness's.</summary>
+    public bool IsWitness(MasterId node) => Witness?.Node.StoreId == node.StoreId;
+
+    /// <summary>
     /// Returns the role of the node with this name, even if the node has restarted since the view was made.
     /// </summary>
     public NodeRole RoleOf(string node)
@@ -86,7 +117,7 @@ public sealed record MasterView(
     /// <summary>Returns the role of that master in this view.</summary>
     public NodeRole RoleOf(MasterId id)
     {
-        if (id == Primary)
+        if (id == Primary && !IsRecovering)
         {
             return NodeRole.Primary;
         }
@@ -120,6 +151,11 @@ public sealed record MasterView(
         if (Other is not null)
         {
             text += OtherInSync ? $" + {Other}" : $", learner {Other}";
+        }
+
+        if (Witness is not null)
+        {
+            text += $", {(IsRecovering ? "recovering from the " : "")}witness {Witness.Node}";
         }
 
         if (IsSplitBrain)

@@ -23,8 +23,8 @@ internal sealed class PrimaryVerifier(
     private SingleFlight<bool> Round => field ??= new(VerifyOnceAsync);
 
     /// <summary>
-    /// Verifies that this node was still the primary at some moment after this call. Asks the synchronous replica, if
-    /// there is one. Concurrent callers share one round.
+    /// Verifies that this node was still the primary at some moment after this call. Asks the synchronous replica and
+    /// the witness, if there are any. Concurrent callers share one round.
     /// </summary>
     public async Task<bool> VerifyAsync()
     {
@@ -91,21 +91,14 @@ internal sealed class PrimaryVerifier(
             return false;
         }
 
-        // Without a synchronous replica there is no node to ask, and no other node can have become the primary.
-        bool isConfirmed = true;
-        if (otherMaster.SynchronousReplica is { } peer)
-        {
-            isConfirmed = await otherMaster.ConfirmAsync(view, peer);
-        }
-
+        bool isConfirmed = await otherMaster.ConfirmAsync(view);
         if (!isConfirmed || primary.HasEnded || primary.View != view)
         {
             return false;
         }
 
         // No other node can replace a primary that is alone, so its data stays current until another master joins.
-        bool isAlone = otherMaster.SynchronousReplica is null;
-        FreshnessTimestamp primaryAsOf = isAlone ? FreshnessTimestamp.Always : askedAt;
+        FreshnessTimestamp primaryAsOf = otherMaster.IsAlone ? FreshnessTimestamp.Always : askedAt;
         readLease.Extend(view, primaryAsOf);
 
         // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.

@@ -8,9 +8,9 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Cluster.Replication.Primary.Replica;
 
 /// <summary>
-/// Sends the log to the other master in one view, and tracks what that master has persisted. Only one message is under
-/// way at a time. If there were several messages, most would arrive out of order, because the thread pool runs the
-/// newest message first. Node scheduler only.
+/// Sends the log to the other master or the witness in one view, and tracks what that node has persisted. Only one
+/// message is under way at a time. If there were several messages, most would arrive out of order, because the thread
+/// pool runs the newest message first. Node scheduler only.
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
@@ -26,6 +26,12 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     private TimeSpan _lastGracePeriod; // that of the last batch that was sent
 
     public MasterId Peer => peer;
+
+    /// <summary>True for the link to the witness. If that node is also the learner, it has two links.</summary>
+    public bool IsToWitness { get; init; }
+
+    /// <summary>The time at which the last message was sent that the node has accepted.</summary>
+    public FreshnessTimestamp AcceptedAsOf { get; private set; }
 
     /// <summary>The calls that change the other master's log.</summary>
     public ReplicaCalls LogCalls => field ??= owner.CreateCalls(this, view);
@@ -93,7 +99,7 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
     private async Task SendAsync(Batch? batch)
     {
         StoreState state = context.State;
-        var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
+        var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest, IsToWitness);
         FreshnessTimestamp sentAt = FreshnessTimestamp.Now(context.Time);
         TimeSpan gracePeriod = NextGracePeriod(batch);
         ReplicateReply? reply = await LogCalls.CallAsync(
@@ -113,7 +119,8 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             CommitKnownToPeer = request.Commit.Sequence;
             IsDiskLow = reply.IsDiskLow;
             AcknowledgedSequence = Math.Max(AcknowledgedSequence, persisted.Sequence);
-            owner.OnProgress(sentAt);
+            AcceptedAsOf = sentAt;
+            owner.OnProgress();
             return;
         }
 

@@ -6,19 +6,21 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Cluster.Replication.Primary.Replica;
 
 /// <summary>
-/// Makes one series of the primary's calls to the other master, one call at a time. A timeout does not show which of
-/// the two is sick, so it only makes the registry compare them. If both pass that comparison and the next call times
-/// out too, the link between them is cut. Node scheduler only.
+/// Makes one series of the primary's calls to the other master or the witness, one call at a time. A timeout does not
+/// show which of the two is sick, so it only makes the registry compare them. If both pass that comparison and the next
+/// call times out too, the link between them is cut. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="reporter">Asks for the comparison.</param>
-/// <param name="view">The view. It has another master.</param>
-/// <param name="onLost">Called with the reason if the primary has to go on without the other master.</param>
+/// <param name="view">The view.</param>
+/// <param name="link">The link whose node is called.</param>
+/// <param name="onLost">Called with the reason if the primary has to go on without that node.</param>
 /// <param name="viewEnded">Ends the calls.</param>
 internal sealed class ReplicaCalls(
     NodeContext context,
     FailureReporter reporter,
     MasterView view,
+    PeerLink link,
     Action<string> onLost,
     CancellationToken viewEnded
 )
@@ -33,7 +35,7 @@ internal sealed class ReplicaCalls(
     public async Task<T?> CallAsync<T>(Func<PeerCalls, Task<T>> call, TimeSpan gracePeriod = default)
         where T : class
     {
-        string peer = view.Other!.Name;
+        string peer = link.Peer.Name;
         bool followsComparison = _haveBothWritten;
         try
         {
@@ -63,7 +65,7 @@ internal sealed class ReplicaCalls(
         {
             onLost("a call to it has failed");
         }
-        else if (followsComparison || !view.OtherInSync)
+        else if (followsComparison || !(view.OtherInSync || link.IsToWitness))
         {
             // A learner needs no comparison, because it could not replace the primary.
             onLost("it does not answer the primary");

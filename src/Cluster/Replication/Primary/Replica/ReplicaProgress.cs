@@ -8,7 +8,10 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Cluster.Replication.Primary.Replica;
 
-/// <summary>The primary's state machine for the secondary or the learner. Node scheduler only.</summary>
+/// <summary>
+/// The primary's state machine for the secondary or the learner, and its link to the witness. A witness must
+/// acknowledge every batch for as long as the view names it. Node scheduler only.
+/// </summary>
 /// <remarks>
 /// It calls <c>wakeWrites</c> when the other master has persisted more, or is no longer the synchronous replica.
 /// </remarks>
@@ -33,6 +36,8 @@ internal sealed class ReplicaProgress(
     private static readonly Refusal Compacted = new(RefusalCode.Gone, "tombstones that the learner needs were purged");
 
     private PeerLink? _link; // set while batches are sent
+    private PeerLink? _witness;
+    private bool _isDroppingWitness;
     private CancellationTokenSource _viewEnded = new();
     private long _attempt; // number of the learner's current sync attempt
 
@@ -57,25 +62,19 @@ internal sealed class ReplicaProgress(
     public MasterId? SynchronousReplica =>
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
 
+    /// <summary>True if there is neither a synchronous replica nor a witness, so that no node can take over.</summary>
+    public bool IsAlone => SynchronousReplica is null && _witness is null;
+
     /// <summary>
-    /// The last sequence that the other master has persisted; -1 if unknown, <see cref="long.MaxValue"/> if its
-    /// acknowledgement is not required.
+    /// The last sequence that the synchronous replica and the witness have persisted; -1 if unknown,
+    /// <see cref="long.MaxValue"/> if this primary <see cref="IsAlone"/>.
     /// </summary>
-    public long AcknowledgedSequence
-    {
-        get
-        {
-            if (SynchronousReplica is null)
-            {
-                return long.MaxValue;
-            }
+    public long AcknowledgedSequence =>
+        Math.Min(_link?.AcknowledgedSequence ?? long.MaxValue, _witness?.AcknowledgedSequence ?? long.MaxValue);
 
-            return _link?.AcknowledgedSequence ?? -1;
-        }
-    }
-
-    /// <summary>True if writes wait for a master that does not answer, or that is being dropped.</summary>
-    public bool IsMissing => State == ReplicaState.Dropping || _link?.Confirmations.IsSilent == true;
+    /// <summary>True if writes wait for a master or a witness that does not answer, or that is being dropped.</summary>
+    public bool IsMissing =>
+        State == ReplicaState.Dropping || _isDroppingWitness || (_witness ?? _link)?.Confirmations.IsSilent == true;
 
     /// <inheritdoc cref="PeerLink.IsDiskLow"/>
     public bool IsDiskLow => _link?.IsDiskLow == true;
@@ -130,6 +129,17 @@ internal sealed class ReplicaProgress(
             context.Supervise(ReconcileLogAsync(_link, view));
         }
 
+        _isDroppingWitness = false;
+        _witness = null;
+        if (view.Witness is { } witness)
+        {
+            // The former master or the witness has each batch that this node has applied. The logs need no
+            // reconciliation, because a batch replaces any that the witness has for the same sequences.
+            readSource.StartAgingData();
+            _witness = new PeerLink(context, view, witness.Node, log, this) { IsToWitness = true };
+            _witness.StartAt(context.State.Applied.Sequence);
+        }
+
         // End the calls of the former view, so that strong reads stop waiting for a master that this view has removed.
         formerView.Cancel();
     }
@@ -155,26 +165,25 @@ internal sealed class ReplicaProgress(
     }
 
     public ReplicaCalls CreateCalls(PeerLink link, MasterView view) =>
-        new(context, reporter, view, reason => OnLost(link, reason), _viewEnded.Token);
+        new(context, reporter, view, link, reason => OnLost(link, reason), _viewEnded.Token);
 
-    /// <summary>Wakes the link to the other master, so that it sends a new batch or a new committed position.</summary>
-    public void Wake() => _link?.Wake();
+    /// <summary>Wakes the links, so that they send a new batch or a new committed position.</summary>
+    public void Wake()
+    {
+        _link?.Wake();
+        _witness?.Wake();
+    }
 
     /// <summary>
-    /// Asks the other master whether the epoch is still the newest. If the reply has a newer view, this node adopts
-    /// that view. After any other refusal, the other master counts as lost.
+    /// Asks the synchronous replica and the witness whether the epoch is still the newest. Either may know a newer one:
+    /// the registry may have added a streaming learner to the in-sync set, or have begun a recovery. If a reply has a
+    /// newer view, this node adopts that view. After any other refusal, that node counts as lost.
     /// </summary>
-    public async Task<bool> ConfirmAsync(MasterView view, MasterId peer)
+    public async Task<bool> ConfirmAsync(MasterView view)
     {
-        PeerLink link = _link!; // a synchronous replica has one
-        var request = new ConfirmRequest(view, peer);
-        MasterReply? reply = await link.Confirmations.CallAsync(node => node.Replica.ConfirmEpochAsync(request));
-        if (reply is { Granted: false })
-        {
-            OnRefused(link, reply.View, "it did not confirm the epoch");
-        }
-
-        return reply is { Granted: true };
+        Task<bool> byWitness = ConfirmAsync(view, _witness);
+        bool isConfirmed = await ConfirmAsync(view, _link);
+        return await byWitness && isConfirmed;
     }
 
     /// <summary>Starts or restarts a learner's sync.</summary>
@@ -290,12 +299,15 @@ internal sealed class ReplicaProgress(
     }
 
     /// <summary>True if the link is still the one in use, and the primary role has not ended.</summary>
-    public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
+    public bool IsCurrent(PeerLink link) => !primary.HasEnded && (link == _link || link == _witness);
 
-    /// <summary>Records that the other master has accepted the message that was sent at that time.</summary>
-    public void OnProgress(FreshnessTimestamp sentAt)
+    /// <summary>Records that a link's node has accepted a message.</summary>
+    public void OnProgress()
     {
-        readLease.Extend(View, sentAt);
+        // The lease needs both nodes, for the same reason as a confirmation.
+        FreshnessTimestamp byReplica = _link?.AcceptedAsOf ?? FreshnessTimestamp.Always;
+        FreshnessTimestamp byWitness = _witness?.AcceptedAsOf ?? FreshnessTimestamp.Always;
+        readLease.Extend(View, byReplica.IsLaterThan(byWitness) ? byWitness : byReplica);
         Volatile.Write(ref _confirmedSequence, Math.Max(_confirmedSequence, _link?.AcknowledgedSequence ?? Unknown));
         wakeWrites();
         AdmitIfCaughtUp();
@@ -320,13 +332,19 @@ internal sealed class ReplicaProgress(
     /// <summary>
     /// Handles the loss of the other master. A streaming learner stops being the synchronous replica, and must sync
     /// again. A master that is or may be in the in-sync set stays the synchronous replica until the registry has
-    /// removed it.
+    /// removed it. The same holds for the witness.
     /// </summary>
     public void OnLost(PeerLink link, string reason)
     {
         // With a failed store, this node could not persist a view without the other master, so it requests none.
         if (!IsCurrent(link) || primary.HasStoreFailed)
         {
+            return;
+        }
+
+        if (link.IsToWitness)
+        {
+            DropWitness(link.Peer, reason);
             return;
         }
 
@@ -344,6 +362,32 @@ internal sealed class ReplicaProgress(
                 break;
             default: // the other master is being dropped already
                 break;
+        }
+    }
+
+    private async Task<bool> ConfirmAsync(MasterView view, PeerLink? link)
+    {
+        if (link is null)
+        {
+            return true;
+        }
+
+        var request = new ConfirmRequest(view, link.Peer, link.IsToWitness);
+        MasterReply? reply = await link.Confirmations.CallAsync(node => node.Replica.ConfirmEpochAsync(request));
+        if (reply is { Granted: false })
+        {
+            OnRefused(link, reply.View, "it did not confirm the epoch");
+        }
+
+        return reply is { Granted: true };
+    }
+
+    private void DropWitness(MasterId witness, string reason)
+    {
+        if (!_isDroppingWitness)
+        {
+            _isDroppingWitness = true;
+            context.Supervise(registry.DropWitnessAsync(View, $"the witness {witness.Name} is lost: {reason}"));
         }
     }
 

@@ -203,7 +203,7 @@ internal sealed class WriteLoop(
         }
     }
 
-    // Waits until the synchronous replica has persisted the batch too, and then applies the batch.
+    // Waits until the synchronous replica and the witness have persisted the batch too, and then applies the batch.
     private async Task CommitAsync(Batch batch)
     {
         while (!primary.HasEnded && !IsPersistedByOther(batch.Last))
@@ -225,13 +225,13 @@ internal sealed class WriteLoop(
 
         if (!primary.HasEnded)
         {
-            _inFlight?.Trace?.End(otherMaster.SynchronousReplica?.Name);
+            _inFlight?.Trace?.End((otherMaster.SynchronousReplica ?? primary.View.Partner)?.Name);
             log.Trim(batch.Last.Sequence);
             onApplied(batch);
         }
     }
 
-    // Also true if there is no synchronous replica, because the acknowledged sequence is long.MaxValue then.
+    // Also true if the primary is alone, because the acknowledged sequence is long.MaxValue then.
     private bool IsPersistedByOther(LogPosition position) => otherMaster.AcknowledgedSequence >= position.Sequence;
 
     private async Task VerifyAndAnswerAsync(List<WaitingWrite> writes)
