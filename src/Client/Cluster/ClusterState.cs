@@ -84,6 +84,21 @@ public sealed record MastersState
     /// <summary>The name of the learner, a master that is still syncing.</summary>
     public string? Learner { get; init; }
 
+    /// <summary>
+    /// The name of the node that stores each write while there is no secondary. Without either, writes are on one disk.
+    /// </summary>
+    public string? Witness { get; init; }
+
+    /// <summary>
+    /// The name of the master that has left, if there is a witness. Its data and the witness's log have every
+    /// acknowledged write.
+    /// </summary>
+    public string? FormerMaster { get; init; }
+
+    /// <summary>Indicates whether the primary is lost, and the former master replays the witness's log.</summary>
+    [JsonPropertyName("recovering")]
+    public bool IsRecovering { get; init; }
+
     /// <summary>The names of the live masters that hold every acknowledged write.</summary>
     public IReadOnlyList<string> InSync
     {

@@ -150,6 +150,9 @@ internal sealed class ServiceRoutes(IClusterAdmin nodes, IClusterStats stats, Ti
             view.Primary.Name,
             Secondary: view.OtherInSync ? view.Other?.Name : null,
             Learner: view.OtherInSync ? null : view.Other?.Name,
+            Witness: view.Witness?.Node.Name,
+            FormerMaster: view.Witness?.Former.Name,
+            Recovering: view.Witness is { IsRecovering: true },
             availability.InSync,
             availability.IsWritable,
             missing.Select(static master => new MissingBody(master.Name, master.Since, master.IsInMaintenance))

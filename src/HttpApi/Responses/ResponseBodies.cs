@@ -81,6 +81,9 @@ internal sealed record MastersBody(
     string Primary,
     string? Secondary,
     string? Learner,
+    string? Witness,
+    string? FormerMaster,
+    bool Recovering,
     string[] InSync,
     bool Writable,
     IEnumerable<MissingBody> Missing
