@@ -193,8 +193,8 @@ internal sealed class WitnessFile : IWitnessLog, IDisposable
         }
 
         byte[] body = new byte[length];
-        file.ReadAtLeast(body, length, throwOnEndOfStream: false);
-        return reader.Long() == (long)XxHash3.HashToUInt64(body, seed) ? body : null;
+        bool isWhole = file.ReadAtLeast(body, length, throwOnEndOfStream: false) == length;
+        return isWhole && reader.Long() == (long)XxHash3.HashToUInt64(body, seed) ? body : null;
     }
 
     private static ReadOnlySpan<byte> HeaderOf(WitnessLogState state) =>
