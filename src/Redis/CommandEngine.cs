@@ -39,7 +39,6 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             ClientCommand client => IsValid(client),
             ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
             ReadQueues read => read.Prefix?.Length <= KeyRules.MaxBytes,
-            CountSubscribers count => count.Channel?.Length <= Channels.MaxChannelBytes,
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
@@ -221,10 +220,6 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 break;
             case DeleteKeys delete:
                 reply.Integer(delete.Evaluate(keys));
-                break;
-            case CountSubscribers count:
-                keys.Publish(new Message(count.Channel, Payload: null, count.IsSharded));
-                reply.Integer(0);
                 break;
             case SetEventFlags events:
                 keys.SetEventFlags(events.Flags);

@@ -56,7 +56,7 @@ public sealed class ForgedCommandTests
         ["a task of the primary"] = new ResumeTask(TaskKind.DropTree, "1"),
         ["an extension without an id"] = new ExtendAckDeadline(null!, TimeSpan.Zero),
         ["an ack without an id"] = new AckPop(null!),
-        ["a flush of system keys"] = new DeleteKeys([SystemKeys.PagesOf("1")]),
+        ["a flush of system keys"] = new DeleteKeys([SystemKeys.PagesOf("1")], default),
         ["no immediate reply"] = new ImmediateReply(null!),
     };
 
@@ -85,7 +85,7 @@ public sealed class ForgedCommandTests
             Script,
             Parse("EVAL_RO return(1) 0"),
             Exec,
-            new DeleteKeys(["a"]),
+            new DeleteKeys(["a"], default),
             new AckPop("0/a"),
             new ExtendAckDeadline("0/a", TimeSpan.Zero),
             UnackedPops.RequeueNow("0/a"),

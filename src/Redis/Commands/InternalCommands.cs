@@ -17,30 +17,15 @@ internal sealed record ImmediateReply([property: Id(0)] byte[] Reply) : Command
 
 /// <summary>Deletes stored keys, for a flush by pages.</summary>
 /// <param name="Keys">The keys.</param>
-/// <param name="Through">A key with a newer version stays. Null for no such check.</param>
+/// <param name="Through">A key with a newer version stays.</param>
 [GenerateSerializer, Immutable, Alias("redis.deletekeys")]
-internal sealed record DeleteKeys([property: Id(0)] string[] Keys, [property: Id(1)] LogPosition? Through = null)
-    : Command
+internal sealed record DeleteKeys([property: Id(0)] string[] Keys, [property: Id(1)] LogPosition Through) : Command
 {
     public override string[] AllKeys => Keys;
 
     public override CostClass Cost => CostClass.Light;
 
     public int Evaluate(KeySpace keys) => Keys.Count(key => !(keys.VersionOf(key) > Through) && keys.Delete(key));
-}
-
-/// <summary>
-/// Publishes a message without a payload. No subscriber gets it, but their processes count them. Processes of release
-/// 0.3 send this for PUBSUB NUMSUB.
-/// </summary>
-[GenerateSerializer, Immutable, Alias("redis.countsubscribers")]
-internal sealed record CountSubscribers([property: Id(0)] byte[] Channel, [property: Id(1)] bool IsSharded) : Command
-{
-    public override CostClass Cost => CostClass.Light;
-
-    public override bool IsPublish => true;
-
-    public override int SizeBytes => base.SizeBytes + Channel.Length;
 }
 
 /// <summary>Stores the cluster's flags for keyspace events.</summary>

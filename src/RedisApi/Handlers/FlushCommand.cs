@@ -136,7 +136,7 @@ internal sealed partial class FlushCommand(Session session, int? database)
             ];
             if (keys is not [])
             {
-                await DeletePageAsync(new DeleteKeys(keys, start));
+                await DeletePageAsync(new DeleteKeys(keys, start.Value));
             }
 
             if (page.Next is null)

@@ -427,8 +427,7 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
         Disconnect(subscribers, "there were too many keyspace events");
     }
 
-    // Adds a message to the mailboxes of its subscribers, and returns the number of receivers. A message without a
-    // payload comes from CountSubscribers, and only counts the subscribers of the channel.
+    // Adds a message to the mailboxes of its subscribers, and returns the number of receivers.
     // Given patterns replace those of all subscribers, and their time is not limited here.
     private int Deliver(Message message, Func<Mailbox, bool>? isReceiver = null, string[]? patterns = null)
     {
@@ -439,11 +438,6 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
         {
             Listeners<Mailbox> channels = message.IsSharded ? _shardChannels : _channels;
             IReadOnlyCollection<Mailbox> subscribers = channels.Of(channel);
-            if (message.Payload is null)
-            {
-                return subscribers.Count;
-            }
-
             if (subscribers.Count > 0)
             {
                 SendTo(subscribers, message.IsSharded ? "smessage" : "message", channel);

@@ -18,10 +18,7 @@ public interface IMessageBus
 
 /// <summary>A message that a client has published. It is never stored.</summary>
 /// <param name="Channel">Its channel.</param>
-/// <param name="Payload">
-/// Its content. If it is <see langword="null"/>, nothing is delivered, and the processes only count the subscribers of
-/// the channel.
-/// </param>
+/// <param name="Payload">Its content; <see langword="null"/> only in <see cref="LostEvents"/>.</param>
 /// <param name="IsSharded">True for <c>SPUBLISH</c>, whose channels are apart from those of <c>PUBLISH</c>.</param>
 /// <param name="Event">
 /// For a keyspace event, its class and its kinds of channels. <paramref name="Channel"/> is then the stored key in

@@ -9,15 +9,13 @@ namespace Diststore.Core.Model.Reads;
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
-/// <param name="Snapshot">Has no effect. It keeps its number, because the members of messages are frozen.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,
     [property: Id(1)] string? After,
     [property: Id(2)] int Limit,
     [property: Id(3)] bool IsStrong = false,
-    [property: Id(4)] ListFields Fields = ListFields.Keys,
-    [property: Id(6)] Guid? Snapshot = null
+    [property: Id(4)] ListFields Fields = ListFields.Keys
 )
 {
     /// <summary>The maximum number of keys in one page.</summary>
