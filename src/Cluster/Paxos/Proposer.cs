@@ -45,12 +45,6 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         }
 
         VoterReply[] replies = await ReadAcceptedAsync(voters);
-        if (replies is [])
-        {
-            // Even the own voter is late, so slow disks are busy with a change. A round would undo its promises.
-            replies = await ReadAcceptedAsync(voters);
-        }
-
         if (!IsChosen(voters, replies))
         {
             return null;
@@ -200,7 +194,7 @@ internal sealed class Proposer(VoterContext context, VoterCalls calls, VoterDisc
         async Task AskOneAsync(VoterId voter)
         {
             string address = discovery.AddressOf(voter);
-            VoterReply? reply = await calls.CallOrNullAsync(address, called => call(called, voter.Id));
+            VoterReply? reply = await calls.CallOrNullAsync(address, called => call(called, voter.Id), isVote: true);
             pendingCalls--;
             // A reply with another id comes from a process that is not this voter, or may not vote yet.
             bool hasAnswered = reply?.Voter == voter.Id;

@@ -19,13 +19,13 @@ internal sealed partial class VoterCalls(VoterContext context, Voter ownVoter)
     public IReadOnlyList<VoterId> SilentVoters => _silentVoters;
 
     /// <summary>Calls the process at an address. Returns null if the call fails or times out.</summary>
-    public async Task<T?> CallOrNullAsync<T>(string address, Func<IVoter, Task<T>> call)
+    public async Task<T?> CallOrNullAsync<T>(string address, Func<IVoter, Task<T>> call, bool isVote = false)
         where T : class
     {
         try
         {
             IVoter voter = address == context.Address ? ownVoter : context.Transport.At(address);
-            return await call(voter).WaitAsync(context.Timeouts.Vote, context.Time);
+            return await call(voter).WaitAsync(isVote ? context.Timeouts.Vote : context.Timeouts.Call, context.Time);
         }
         catch (Exception exception)
         {

@@ -100,11 +100,11 @@ internal sealed class SickVoters
         var ballot = new Ballot(_a.Disk!.Promised.Number + 100, RandomIds.Create(_pump.Random));
         foreach (SimVoter machine in new[] { _a, _b, _c })
         {
-            machine.SaveTime = 1.2 * _timeouts.Vote;
+            machine.SaveTime = 1.2 * _timeouts.Call;
             machine.Scheduler.Post(() => machine.Voter!.PrepareAsync(machine.Disk!.Id, ballot));
         }
 
-        _pump.RunUntil(_pump.Elapsed + (_timeouts.Vote / 10));
+        _pump.RunUntil(_pump.Elapsed + (_timeouts.Call / 10));
         Run(_a, () => _a.Voter!.GetAsync());
 
         _pump.Require(_b.Disk!.Promised == ballot, "a read has undone the promises of a change");
@@ -186,7 +186,7 @@ internal sealed class SickVoters
     private void RequireNoTimeout(SimVoter machine, Func<Task> action)
     {
         TimeSpan time = Run(machine, action);
-        _pump.Require(time < _timeouts.Vote / 2, $"{machine.Name} has waited for the silent voter: {time}");
+        _pump.Require(time < _timeouts.Call / 2, $"{machine.Name} has waited for the silent voter: {time}");
     }
 
     private async Task ReadAndChangeAsync(SimVoter machine, DocumentKind kind) =>
