@@ -166,6 +166,9 @@ internal sealed record FailureDetector
             ? heartbeat.Reply.Id != master
             : !Members.Contains(master.Name);
 
+    /// <summary>Returns how many pings a node has missed since its reply in <see cref="RecentReplies"/>.</summary>
+    public int MissedPingsOf(string name) => Heartbeats.GetValueOrDefault(name)?.Missed ?? 0;
+
     /// <summary>Returns whether a node has said in its latest reply that it is a primary which is not new.</summary>
     public bool IsWarmPrimary(string name) => Heartbeats.GetValueOrDefault(name)?.Reply.IsWarmPrimary == true;
 

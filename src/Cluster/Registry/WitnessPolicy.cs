@@ -108,6 +108,7 @@ internal static class WitnessPolicy
             .Where(node => view.InSyncSet.All(master => master.StoreId != node.Id.StoreId))
             .Where(static node => !node.IsCacheOnly && node.Disk.Space == DiskSpace.Enough)
             .OrderBy(node => !detector.Replies.ContainsKey(node.Id.Name))
+            .ThenBy(node => detector.MissedPingsOf(node.Id.Name))
             .ThenBy(static node => node.IsLeaving || node.IsStarting)
             .ThenBy(node => !node.HasContacted(primary))
             .ThenBy(static node => node.StepDownEpoch) // a node that has stepped down may limp

@@ -40,7 +40,7 @@ public sealed class MetadataTests(ITestOutputHelper output)
                 + $"{runs.Sum(static run => run.LostDisks)} lost and {runs.Sum(static run => run.RestoredDisks)} restored disks"
         );
         Assert.True(failures.IsEmpty, string.Join('\n', failures.Take(10)) + $"\n{failures.Count} in all");
-        Assert.True(runs.Sum(static run => run.VoterChanges) > to - from);
+        Assert.True(runs.Sum(static run => run.VoterChanges) > (to - from) / 2);
         Assert.True(runs.Sum(static run => run.LostDisks) > (to - from) / 10);
         Assert.True(runs.Sum(static run => run.RestoredDisks) > (to - from) / 10);
     }

@@ -1,4 +1,5 @@
 using Diststore.Cluster.Context;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Cluster.Replication.Primary;
