@@ -59,6 +59,32 @@ tests:
               summary: 1 voters do not answer
               description: "Without a majority of the voters, no node can replace a master that fails. Runbook: docs/runbooks/alerts.md#diststorevotermissing"
 
+  - name: a witness whose disk fills up while a master is away, and a single node
+    interval: 1m
+    input_series:
+      - series: diststore_write_disks{cluster="main", node="a"}
+        values: 2x10 1x5 2x5
+      - series: diststore_role{cluster="main", node="a", role="primary"}
+        values: 1x22
+      - series: diststore_role{cluster="main", node="c", role="cache"}
+        values: 1x22
+      - series: diststore_write_disks{cluster="trial", node="x"}
+        values: 1x22
+      - series: diststore_role{cluster="trial", node="x", role="primary"}
+        values: 1x22
+    alert_rule_test:
+      - alertname: DiststoreWritesOnOneDisk
+        eval_time: 10m
+      - alertname: DiststoreWritesOnOneDisk
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {cluster: main, severity: warning}
+            exp_annotations:
+              summary: Writes are on one disk, without a secondary or a witness
+              description: "The loss of the primary's disk loses acknowledged writes. Runbook: docs/runbooks/alerts.md#diststorewritesononedisk"
+      - alertname: DiststoreWritesOnOneDisk
+        eval_time: 18m
+
   - name: a master that limps for five minutes
     interval: 1m
     input_series:

@@ -13,6 +13,8 @@ internal static class ClusterText
         {
             null => "there are no masters yet, the first request elects them",
             { Secondary: { } other } masters => $"{masters.Primary} is the primary, {other} the secondary",
+            { Witness: { } witness, Learner: null } masters =>
+                $"{masters.Primary} is the primary, {witness} the witness",
             { Learner: { } other } masters => $"{masters.Primary} is the primary, {other} is syncing",
             var masters => $"{masters.Primary} is the primary and the only master",
         };
@@ -80,7 +82,7 @@ internal static class ClusterText
     private static NodeOutput OutputOf(NodeSummary row, NodeState node) =>
         new(
             row.Name,
-            row.Role,
+            node.Role,
             row.State,
             node.IsReachable,
             node.Keys,
@@ -129,6 +131,15 @@ internal static class ClusterText
         if (state.Masters is not null && noFailoverReason is not null && noFailoverReason != state.WritesRefusedBecause)
         {
             yield return $"No failover is possible: {noFailoverReason}.";
+        }
+
+        if (state.Masters is { IsWritable: true, Witness: { } witness, FormerMaster: var former })
+        {
+            yield return $"Each write is on two disks: {witness} is the witness, from which {former} can recover.";
+        }
+        else if (state.Masters is { IsWritable: true, Secondary: null })
+        {
+            yield return "Writes are on one disk.";
         }
     }
 

@@ -10,8 +10,8 @@ namespace Diststore.Cli.Operating;
 /// </summary>
 /// <param name="Name">The node's name.</param>
 /// <param name="Role">
-/// The role in the current view, or <c>cache</c> for a node that is not a master. The role is <c>none</c> for a
-/// node that is down, and for a stopped master that the view names only in a restart grace.
+/// The role in the current view. A node that is not a master has <c>witness</c> or <c>cache</c>. The role is
+/// <c>none</c> for a node that is down, and for a stopped master that the view names only in a restart grace.
 /// </param>
 internal sealed record NodeSummary(string Name, string Role)
 {
@@ -57,7 +57,9 @@ internal sealed record NodeSummary(string Name, string Role)
         foreach (NodeState node in state.Nodes)
         {
             MissingNode? missing = missingMasters.FirstOrDefault(master => master.Name == node.Name);
-            rows.Add(ForLiveNode(node, primary, missing));
+            NodeSummary row = ForLiveNode(node, primary, missing);
+            bool isOnlyWitness = node.Role == "cache" && node.Name == state.Masters?.Witness;
+            rows.Add(isOnlyWitness ? row with { Role = "witness" } : row);
         }
 
         foreach (MissingNode missing in missingMasters)

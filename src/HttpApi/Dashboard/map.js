@@ -108,10 +108,14 @@ function describe(name, cluster, process) {
   if (down) return { kind: 'lost', label: `down for ${since(down.since)}`, text: 'is down' };
   if (!node) return { kind: 'gateway', text: `gateway, ${reads}` };
   if (!node.reachable) return { kind: 'lost', label: 'no answer', text: 'does not answer' };
+  const isWitness = name === masters?.witness;
   if (node.role === 'learner') {
     const done = process?.sync?.done ?? 0;
-    return { kind: 'learner', label: `syncing, ${percent(Math.floor(done * 100) / 100)}`, text: 'syncing', done };
+    if (masters?.recovering) return { kind: 'learner', label: 'recovering', text: 'recovering' };
+    const label = `${isWitness ? 'witness' : 'syncing'}, ${percent(Math.floor(done * 100) / 100)}`;
+    return { kind: 'learner', label, text: isWitness ? 'witness, syncing' : 'syncing', done };
   }
+  if (isWitness) return { kind: 'learner', label: 'witness', text: `witness for ${masters.formerMaster}, ${reads}` };
   const label = node.role === 'cache' ? null : node.role;
   return { kind: node.role, label, text: `${label ?? 'cache node'}, ${reads}` };
 }
@@ -121,10 +125,11 @@ function summary({ masters, nodes }) {
   const roles = masters.secondary
     ? `${masters.primary} is the primary, ${masters.secondary} the secondary`
     : `${masters.primary} is the only master in sync`;
+  const witness = masters.witness ? `, ${masters.witness} the witness` : '';
   const missing = masters.missing.map(node => node.name);
   const nodeCount = `${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'}`;
   const missingText = missing.length > 0 ? `; ${names(missing)} missing` : '';
-  return `${roles}. ${nodeCount} in all${missingText}.`;
+  return `${roles}${witness}. ${nodeCount} in all${missingText}.`;
 }
 
 function placeMasters(masters, width, height, isNarrow) {

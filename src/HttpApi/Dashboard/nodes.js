@@ -8,7 +8,7 @@ import { isSlow } from './situation.js';
 const shownAtFirst = 8;
 
 // Cache nodes that work come last, so that many of them cannot push a problem out of sight.
-const order = ['primary', 'secondary', 'learner', 'no answer', 'down', 'not ready', 'gateway', 'cache'];
+const order = ['primary', 'secondary', 'learner', 'witness', 'no answer', 'down', 'not ready', 'gateway', 'cache'];
 const problems = ['no answer', 'down', 'not ready'];
 const byRoleAndName = (one, other) =>
   order.indexOf(one.role) - order.indexOf(other.role) || one.name.localeCompare(other.name, 'en', { numeric: true });
@@ -19,8 +19,11 @@ const isSafe = url => location.protocol === 'http:' || url.startsWith('https:');
 export function Nodes({ cluster, stats }) {
   const [showsAll, setShowsAll] = useState(false);
   const processes = processesOf(stats);
+  const roleOf = ({ name, role }) => (role === 'cache' && name === cluster.masters?.witness ? 'witness' : role);
   const nodes = cluster.nodes.map(node =>
-    node.reachable ? { ...node, process: processes.get(node.name) } : { name: node.name, role: 'no answer' },
+    node.reachable
+      ? { ...node, role: roleOf(node), process: processes.get(node.name) }
+      : { name: node.name, role: 'no answer' },
   );
   const down = cluster.down.map(({ name }) => ({ name, role: 'down' }));
   const gateways = cluster.gateways.map(({ name, version, ready }) => ({

@@ -101,7 +101,7 @@ function Maintenance({ masters, isAdmin }) {
       {
         title: `Keep the place of ${node} for ${time}?`,
         text: other
-          ? `You can stop ${node} afterwards. While it is away, new writes are on ${other} alone.`
+          ? `You can stop ${node} afterwards. New writes are then on ${other}, and on a third node if there is one.`
           : `${node} is the only master. While it is away, nothing can be written.`,
         action: 'Keep its place',
       },

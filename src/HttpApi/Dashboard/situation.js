@@ -26,6 +26,11 @@ export function situationOf(cluster, stats, events = []) {
 
 function describe(cluster, stats, events) {
   const { masters } = cluster;
+  if (masters?.recovering) {
+    const why = sentence(cluster.writesRefusedBecause);
+    return { level: 'bad', title: `Writes wait while ${masters.formerMaster} recovers`, why };
+  }
+
   if (cluster.writesRefused && masters) {
     return { level: 'bad', title: 'Writes are refused', why: sentence(cluster.writesRefusedBecause) };
   }
@@ -59,9 +64,7 @@ function describe(cluster, stats, events) {
     return {
       level: 'warning',
       title: `${maintained.name} is away for maintenance`,
-      why:
-        `It left ${since(maintained.since)} ago, and is in its restart grace. ` +
-        `Until it is back, new writes are on ${primary} alone.`,
+      why: `It left ${since(maintained.since)} ago, and is in its restart grace.${describeDisks(masters)}`,
     };
   }
 
@@ -76,9 +79,7 @@ function describe(cluster, stats, events) {
     return {
       level: 'warning',
       title: takeoverTitle ?? `${learner} is syncing`,
-      why:
-        `${takeoverReason}${learner} becomes the secondary${describeSync(stats, learner)}. ` +
-        `Until then, new writes are on ${primary} alone.`,
+      why: `${takeoverReason}${learner} becomes the secondary${describeSync(stats, learner)}.${describeDisks(masters)}`,
     };
   }
 
@@ -95,14 +96,20 @@ function describe(cluster, stats, events) {
   return {
     level: 'warning',
     title: takeoverTitle ?? 'Writes go on, but no failover is possible',
-    why: takeoverReason + sentence(reason),
+    why: takeoverReason + sentence(reason) + describeDisks(masters),
   };
 }
 
 // Returns "a is" or "a and b are".
 const namesAre = list => `${names(list)} ${list.length > 1 ? 'are' : 'is'}`;
 
-// This function and the next two return text that begins with a space, or no text.
+// This function and the next three return text that begins with a space, or no text.
+function describeDisks({ primary, secondary, witness, formerMaster }) {
+  if (secondary) return '';
+  if (!witness) return ` Writes are on one disk, that of ${primary}.`;
+  return ` Each write is on two disks: that of ${primary}, and that of ${witness}, the witness for ${formerMaster}.`;
+}
+
 function describeSlowDisks(stats, masterNames) {
   const slow = stats?.processes.filter(process => isSlow(process) && masterNames.includes(process.name)) ?? [];
   return slow

@@ -53,13 +53,26 @@ internal static class ClusterFindings
             yield break;
         }
 
+        if (masters is { Writable: true, Witness: { } witness })
+        {
+            yield return new(
+                $"each write is on two disks: {witness} is the witness, from which {masters.FormerMaster} can recover",
+                ExpectedMasters: 2
+            );
+        }
+        else if (masters is { Writable: true, Secondary: null })
+        {
+            yield return new("writes are on one disk", ExpectedMasters: 2);
+        }
+
         foreach (MissingBody missing in masters.Missing)
         {
             string state = missing.Maintenance ? "in maintenance" : "missing";
             yield return new($"{missing.Name} is {state} since {Rfc3339.Format(missing.Since)}");
         }
 
-        if (masters.Learner is { } learner)
+        // The reason for the refused writes describes a recovery.
+        if (masters is { Learner: { } learner, Recovering: false })
         {
             yield return new($"{learner} is still syncing");
         }

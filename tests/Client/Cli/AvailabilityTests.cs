@@ -161,6 +161,20 @@ public sealed class AvailabilityTests
         await SaysAsync(seen, now, reason is null ? HealthLevel.Ok : HealthLevel.Warning);
     }
 
+    [Theory]
+    [InlineData(false, PrimaryProblems.None, 1)]
+    [InlineData(true, PrimaryProblems.None, 2)]
+    [InlineData(false, PrimaryProblems.TooFewInSync, 0)]
+    public async Task A_witness_is_the_second_disk_of_one_master(bool hasWitness, PrimaryProblems problems, int disks)
+    {
+        Witness? witness = hasWitness ? new(new MasterId("c", Guid.NewGuid(), Guid.NewGuid()), B, LogId: 4) : null;
+        var view = new MasterView(4, Guid.Empty, A, Other: null, OtherInSync: false, Witness: witness);
+        ClusterObservation seen = Healthy with { View = view, InSync = [A], Primary = problems };
+        Availability now = Availability.Of(seen);
+        Assert.Equal(disks, now.WriteDisks);
+        await SaysAsync(seen, now, now.IsWritable ? HealthLevel.Warning : HealthLevel.Critical);
+    }
+
     [Fact]
     public void The_voters_that_are_needed_are_named_when_no_majority_answers()
     {
@@ -231,6 +245,8 @@ public sealed class AvailabilityTests
             )
         );
 
+        Assert.Equal(now.WriteDisks, Gauge(metrics, "diststore_write_disks"));
+
         CliRun shown = await CliRun.OfAsync(server, "cluster", "-o", "table");
         Assert.Matches(
             now.IsWritable ? "^Writes are accepted" : $"^Writes are refused.*: {Regex.Escape(now.Reason!)}\\.",
@@ -238,6 +254,9 @@ public sealed class AvailabilityTests
         );
         CliRun check = await CliRun.OfAsync(server, "check");
         Assert.Equal((int)level, check.Code);
+        Assert.All([shown, check], run =>
+            Assert.Equal(now.WriteDisks == 1, run.Output.Contains("on one disk", StringComparison.Ordinal))
+        );
         Assert.Contains(
             now.Reason is { } because ? $"writes are refused: {because}" : "",
             check.Output,

@@ -52,6 +52,23 @@ internal static class FakeCluster
             },
         };
 
+    /// <summary>The cluster with a witness in its view.</summary>
+    public static ClusterStatus WithWitness(
+        this ClusterStatus status,
+        string node,
+        string former,
+        bool isRecovering = false
+    )
+    {
+        MastersStatus masters = status.Masters!;
+        MasterView view = masters.View with
+        {
+            Witness = new Witness(Master(node), Master(former), LogId: 3, isRecovering),
+        };
+        string[] missing = [.. masters.Missing.Select(static master => master.Name)];
+        return status with { Masters = masters with { View = view }, Availability = Seen(view, missing) };
+    }
+
     public static NodeStatus Live(string name, NodeRole role, long keys, long sequence) =>
         new(
             name,

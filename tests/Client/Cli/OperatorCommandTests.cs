@@ -128,6 +128,55 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Cluster_and_check_show_a_witness()
+    {
+        _server.Store.Status = () =>
+            Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1), Live("c", NodeRole.Cache, 0, 0))
+                .WithWitness("c", former: "b");
+        const string Disks = "on two disks: c is the witness, from which b can recover.\n";
+
+        Assert.Equal(
+            (1, $"WARNING: writes go on, but no failover is possible: only a is in sync; each write is {Disks}"),
+            Said(await CliRun.OfAsync(_server, "check"))
+        );
+        string table = (await CliRun.OfAsync(_server, "cluster", "-o", "table")).Output;
+        Assert.Contains($"\nEach write is {Disks}", table, StringComparison.Ordinal);
+
+        // planned-restart reads the plain output, and the Helm chart the JSON.
+        Assert.Contains(
+            "\nc\twitness\tup\t",
+            (await CliRun.OfAsync(_server, "cluster")).Output,
+            StringComparison.Ordinal
+        );
+        string json = (await CliRun.OfAsync(_server, "cluster", "-o", "json")).Output;
+        Assert.Contains(
+            """
+            "witness":"c","formerMaster":"b","recovering":false
+            """,
+            json,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
+    public async Task Check_shows_a_recovery()
+    {
+        _server.Store.Status = () =>
+            Of("a", "b", false, ["a"], Live("b", NodeRole.Learner, 1, 1), Live("c", NodeRole.Cache, 0, 0))
+                .WithWitness("c", former: "b", isRecovering: true)
+                .With(static seen => seen with { InSync = [], HasLiveMasterStore = false, Primary = null });
+
+        CliRun run = await CliRun.OfAsync(_server, "check");
+
+        Assert.StartsWith(
+            "CRITICAL: writes are refused: the primary a is lost, and b recovers its writes from the witness c;",
+            run.Output,
+            StringComparison.Ordinal
+        );
+        Assert.DoesNotMatch("syncing|disk", run.Output);
+    }
+
+    [Fact]
     public async Task Check_is_ok_with_two_masters_in_sync()
     {
         _server.Store.Status = Healthy;
@@ -147,11 +196,11 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         await WarnsAsync(
             () => Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1)),
-            "writes go on, but no failover is possible: only a is in sync"
+            "writes go on, but no failover is possible: only a is in sync; writes are on one disk"
         );
         await WarnsAsync(
             () => Of("a", "b", false, [], Live("a", NodeRole.Primary, 1, 1), Live("b", NodeRole.Learner, 1, 1)),
-            "writes go on, but no failover is possible: only a is in sync; b is still syncing"
+            "writes go on, but no failover is possible: only a is in sync; writes are on one disk; b is still syncing"
         );
         await WarnsAsync(
             () => Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1)),

@@ -22,6 +22,9 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     private const string VoterMissing = "DiststoreVoterMissing";
     private const string EpochsDiffer = "DiststoreEpochsDiffer";
 
+    // Needs a master that is away, and no node that can be the witness; alerts.test.yaml has a case.
+    private const string WritesOnOneDisk = "DiststoreWritesOnOneDisk";
+
     // Needs a slow machine; alerts.test.yaml has a case.
     private const string MasterLimps = "DiststoreMasterLimps";
 
@@ -166,7 +169,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         lan.Heal();
         await ExpectAsync("the secondary is back");
 
-        _fired.UnionWith([VoterMissing, MasterLimps, StoreDiffers, .. RedisAlerts]);
+        _fired.UnionWith([VoterMissing, WritesOnOneDisk, MasterLimps, StoreDiffers, .. RedisAlerts]);
         Assert.Equal(
             AlertName()
                 .Matches(await File.ReadAllTextAsync(RulesFile))

@@ -65,7 +65,17 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} of 2 masters are in sync"
-          description: "The next failure of a master stops all writes. Runbook: docs/runbooks/alerts.md#diststoremastersnotinsync"
+          description: "If the primary fails, writes stop until a master returns. Runbook: docs/runbooks/alerts.md#diststoremastersnotinsync"
+
+      - alert: DiststoreWritesOnOneDisk
+        # A node that runs alone has no second disk. Gateways report no role.
+        expr: max by (cluster) (diststore_write_disks) == 1 and count by (cluster) (diststore_role) > 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Writes are on one disk, without a secondary or a witness"
+          description: "The loss of the primary's disk loses acknowledged writes. Runbook: docs/runbooks/alerts.md#diststorewritesononedisk"
 
       - alert: DiststoreMasterLimps
         # Only a master that limps reports these metrics.

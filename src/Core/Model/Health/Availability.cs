@@ -14,6 +14,10 @@ namespace Diststore.Core.Model.Health;
 /// <param name="InSync">The names of the masters in sync that reply, the primary first.</param>
 /// <param name="NoFailoverReason">The reason why no master could replace the primary now, if any.</param>
 /// <param name="HasLostPrimary">True if the process reaches no primary. False before the first election.</param>
+/// <param name="WriteDisks">
+/// The number of disks that have a write before it is acknowledged: 2 with a secondary or a witness, and otherwise 1.
+/// It is 0 before the first election, and while writes are refused.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.availability")]
 public sealed record Availability(
     [property: Id(0)] WriteRefusal Refusal,
@@ -21,7 +25,8 @@ public sealed record Availability(
     [property: Id(2)] RegistryState Registry,
     [property: Id(3)] string[] InSync,
     [property: Id(4)] string? NoFailoverReason,
-    [property: Id(5)] bool HasLostPrimary = false
+    [property: Id(5)] bool HasLostPrimary = false,
+    [property: Id(6)] int WriteDisks = 0
 )
 {
     private const string DefaultNoAnswerReason = "no master answered in time";
@@ -84,13 +89,20 @@ public sealed record Availability(
         string[] inSync = FindInSync(observation);
         string? reason = refusal == WriteRefusal.None ? null : RefusalText.Of(refusal, observation);
         string? noFailoverReason = FindNoFailoverReason(observation, refusal, inSync);
+        int writeDisks = 0;
+        if (refusal == WriteRefusal.None && observation.View is { } view)
+        {
+            writeDisks = view.Partner is null ? 1 : 2;
+        }
+
         return new Availability(
             refusal,
             reason,
             observation.Registry,
             inSync,
             noFailoverReason,
-            observation.HasLostPrimary
+            observation.HasLostPrimary,
+            writeDisks
         );
     }
 

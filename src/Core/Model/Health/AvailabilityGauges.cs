@@ -24,6 +24,9 @@ public static class AvailabilityGauges
         AddGauge("diststore.masters.in_sync", "The number of masters in sync that answer.", () =>
             current().InSync.Length
         );
+        AddGauge("diststore.write.disks", "The number of disks that store each new write; 0 without writes.", () =>
+            current().WriteDisks
+        );
 
         void AddGauge(string name, string description, Func<int> read) =>
             meter.CreateObservableGauge(name, () => new Measurement<int>(read(), tag), unit: null, description);

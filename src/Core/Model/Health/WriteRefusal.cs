@@ -135,9 +135,9 @@ public static class RefusalText
                 $"no in-sync master has kept running ({inSync}); one that is back becomes the primary soon",
             WriteRefusal.DiskFailed => DiskFailed,
             WriteRefusal.SecondaryLost when observation.Registry == RegistryState.Working =>
-                $"{primary} has lost {partner}; it continues alone soon",
+                $"{primary} has lost {partner}; it continues without it soon",
             WriteRefusal.SecondaryLost =>
-                $"{primary} has lost {partner}, and it cannot continue alone: {OfRegistry(observation)}",
+                $"{primary} has lost {partner}, and it cannot continue without it: {OfRegistry(observation)}",
             WriteRefusal.TooFewInSync => TooFewInSync,
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,

@@ -29,8 +29,8 @@ public sealed record LimpingMaster(
         // The first step-down of a primary only makes it the secondary.
         string command = $"'diststore step-down {Id.Name}'";
         string commands = view.Primary == Id ? $"{command} and then again {command}" : command;
-        string writes = minInSync > 1 ? "refused" : "on one disk";
-        return $"{delays}; to replace it, run {commands} (writes are {writes} until another node has copied the data)";
+        string price = minInSync > 1 ? " (writes are refused until another node has copied the data)" : "";
+        return $"{delays}; to replace it, run {commands}{price}";
     }
 
     private static string Format(TimeSpan delay) => $"{(long)Math.Ceiling(delay.TotalMilliseconds)} ms";

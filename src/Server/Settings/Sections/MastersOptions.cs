@@ -12,7 +12,7 @@ public sealed record MastersOptions
     public bool Eligible { get; set; } = true;
 
     /// <summary>
-    /// With 2, writes are refused while only one master is in sync, so that no write is on one disk only.
+    /// With 2, writes are refused while only one master is in sync, so that each write is in two whole copies.
     /// </summary>
     /// <value>1 or 2</value>
     [Range(1, 2)]
@@ -26,8 +26,8 @@ public sealed record MastersOptions
     public Duration TombstoneRetention { get; set; } = new(TimeSpan.FromHours(1));
 
     /// <summary>
-    /// Restart grace: time in which a master is not replaced after an orderly stop. Until it is back, new writes are on
-    /// one disk only.
+    /// Restart grace: time in which a master is not replaced after an orderly stop. Until it is back, there is no
+    /// secondary to take over.
     /// </summary>
     [Range(typeof(Duration), "00:00:00", "1.00:00:00")]
     public Duration RestartGrace { get; set; }
