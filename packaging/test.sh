@@ -201,6 +201,7 @@ chmod 755 "$work/lone/usr/sbin/diststore"
 node=$(on lone diststored --config /etc/diststore/diststore.json --where | cut -d' ' -f1)
 in_sync() { printf '%s\tprimary\tup\nother\tsecondary\tup\n' "$node" >"$work/lone/tmp/cluster"; }
 syncing() { printf '%s\tprimary\tup\nother\tlearner\tsyncing\n' "$node" >"$work/lone/tmp/cluster"; }
+witness() { printf '%s\twitness\tup\nother\tprimary\tup\nthird\tnone\t%s\n' "$node" "$1" >"$work/lone/tmp/cluster"; }
 shorten_timeout() { sed -i 's/^timeout=.*/timeout=1/' "$work/lone/usr/lib/diststore/planned-restart"; }
 state() { on lone dpkg-query -W -f '${Version} ${Status}' diststore; }
 cp "$work/next.deb" "$work/lone/tmp/package.deb"
@@ -210,6 +211,11 @@ shorten_timeout
 if on lone dpkg --unpack /tmp/package.deb >>"$work/lone.log" 2>&1; then fail "an upgrade stopped a node while the other master syncs"; fi
 [[ $(<"$work/lone/run/diststored.pid") == "$before" && -e /proc/$before && $(state) == "$installed" ]] || fail "a refused upgrade changed something"
 permit_is_free lone
+witness maintenance
+if on lone /usr/lib/diststore/planned-restart before >>"$work/lone.log" 2>&1; then fail "the witness may stop while a master restarts"; fi
+witness down
+on lone /usr/lib/diststore/planned-restart before >>"$work/lone.log" 2>&1 || fail "the witness waits for a master that stays away"
+on lone /usr/lib/diststore/planned-restart cancel
 in_sync
 on lone dpkg --unpack /tmp/package.deb >>"$work/lone.log" 2>&1 || fail "an upgrade was refused with two masters in sync"
 syncing
