@@ -3,13 +3,19 @@ namespace Diststore.Tests.Common;
 /// <summary>The samples in <c>tests/Frozen</c>. A release wrote them, and later releases must read them.</summary>
 internal static class FrozenFiles
 {
-    public const string Release = "0.3";
+    public const string Release = "0.4";
+
+    /// <summary>The first release. It had an earlier protocol, and its stores have format 9, without a witness.</summary>
+    public const string FirstRelease = "0.3";
 
     /// <summary>The first candidate. It had an earlier protocol, and its cluster kept no configuration.</summary>
     public const string FirstCandidate = "0.3-rc1";
 
     /// <summary>The releases whose data folders and backups must open.</summary>
-    public static TheoryData<string> All => [FirstCandidate, Release];
+    public static TheoryData<string> All => [FirstCandidate, FirstRelease, Release];
+
+    /// <summary>The releases whose configuration and join files must be read.</summary>
+    public static TheoryData<string> Releases => [FirstRelease, Release];
 
     /// <summary>True if <c>tests/Frozen/record.sh</c> runs the tests, which then write the samples first.</summary>
     public static bool IsRecording => Environment.GetEnvironmentVariable("DISTSTORE_FREEZE") == "1";

@@ -2,7 +2,7 @@
 # Records the samples of a release with the code of this checkout. Needs Linux. Never run it for a release that is
 # published: its samples are the proof that its data can still be read.
 #
-#   tests/Frozen/record.sh RELEASE      the folder that tests/Common/FrozenFiles.cs names, such as 0.3
+#   tests/Frozen/record.sh RELEASE      the folder that tests/Common/FrozenFiles.cs names, such as 0.4
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 if ! grep -qF "Release = \"${1:-}\"" tests/Common/FrozenFiles.cs; then

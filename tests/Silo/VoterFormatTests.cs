@@ -79,7 +79,8 @@ public sealed class VoterFormatTests
 
     /// <summary>If you rename a property of the view, give it a <c>JsonPropertyName</c> with its former name.</summary>
     [Fact]
-    public Task A_stored_view_is_read_whole() => AssertExampleViewAsync(File.ReadAllBytes(Example("view.json")));
+    public Task A_stored_view_is_read_whole() =>
+        AssertExampleViewAsync(File.ReadAllBytes(Example("view.json")), hasWitness: true);
 
     [Theory]
     [MemberData(nameof(FrozenFiles.All), MemberType = typeof(FrozenFiles))]
@@ -101,7 +102,8 @@ public sealed class VoterFormatTests
                 typeof(VoterState)
             );
             AssertNothingIsLost(Encoding.UTF8.GetString(state.Value!.Membership.Content), typeof(MembershipDocument));
-            await AssertExampleViewAsync(state.Value.View.Content);
+            bool hasWitness = release is not (FrozenFiles.FirstCandidate or FrozenFiles.FirstRelease);
+            await AssertExampleViewAsync(state.Value.View.Content, hasWitness);
             if (release != FrozenFiles.FirstCandidate)
             {
                 Assert.All(Enum.GetValues<DocumentKind>(), kind => Assert.NotEmpty(state.Value.Get(kind).Content));
@@ -161,7 +163,7 @@ public sealed class VoterFormatTests
             };
     }
 
-    private static async Task AssertExampleViewAsync(byte[] content)
+    private static async Task AssertExampleViewAsync(byte[] content, bool hasWitness)
     {
         MetadataClient metadata = new StandaloneVoter(NullLoggerFactory.Instance).Metadata;
         Guid tag = (await metadata.GetAsync()).View.Tag;
@@ -169,6 +171,7 @@ public sealed class VoterFormatTests
 
         StoredView stored = await new MetadataViewStorage(metadata, TimeProvider.System).ReadAsync();
         TimeSpan minute = TimeSpan.FromMinutes(1);
+        var witness = new Witness(new("c", Id(9), Id(10)), new("b", Id(4), Id(5)), LogId: 5, IsRecovering: true);
         var expected = new MasterView(
             Epoch: 7,
             Id(1),
@@ -179,7 +182,8 @@ public sealed class VoterFormatTests
             IsSplitBrain: true,
             new RestartGrace("c", Id(6), new LogPosition(6, 8), minute),
             new Maintenance(Id(6), minute, new Maintenance(Id(7), minute)),
-            Id(8)
+            Id(8),
+            hasWitness ? witness : null
         );
         Assert.Equal(expected, stored.View);
         Assert.Equal(new CommittedLog(Id(1), new LogPosition(7, 9), DateTimeOffset.UnixEpoch), stored.Committed);

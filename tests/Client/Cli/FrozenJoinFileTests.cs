@@ -12,11 +12,12 @@ public sealed class FrozenJoinFileTests
 
     private static readonly string[] Addresses = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
 
-    [Fact]
-    public void The_frozen_file_of_each_role_is_read_whole()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Releases), MemberType = typeof(FrozenFiles))]
+    public void The_frozen_file_of_each_role_is_read_whole(string release)
     {
-        string path = FrozenFiles.PathOf("join-files.jsonl");
-        if (FrozenFiles.IsRecording)
+        string path = FrozenFiles.PathOf("join-files.jsonl", release);
+        if (FrozenFiles.IsRecording && release == FrozenFiles.Release)
         {
             File.WriteAllLines(path, Enum.GetValues<MachineRole>().Select(static role => Sample(role).ToLine()));
         }

@@ -32,17 +32,18 @@ public sealed class ConfigurationTests
             }
         );
 
-    [Fact]
-    public void The_file_is_read_whole_and_written_on()
+    [Theory]
+    [MemberData(nameof(FrozenFiles.Releases), MemberType = typeof(FrozenFiles))]
+    public void The_file_is_read_whole_and_written_on(string release)
     {
-        if (FrozenFiles.IsRecording)
+        if (FrozenFiles.IsRecording && release == FrozenFiles.Release)
         {
             new ConfigurationFile(Directory.CreateDirectory(FrozenFiles.PathOf("configuration")).FullName).Save(
                 new(Sample, new CopyOrigin(["a:12111"]))
             );
         }
 
-        using TempDirectory copy = FrozenFiles.Copy("configuration");
+        using TempDirectory copy = FrozenFiles.Copy("configuration", release);
         var file = new ConfigurationFile(copy.Path);
         (ClusterConfiguration read, CopyOrigin origin) = file.Read()!;
         AssertIsSample(read);
@@ -54,15 +55,14 @@ public sealed class ConfigurationTests
     [Fact]
     public void The_listed_tokens_are_read_and_written_alike()
     {
-        const string FirstRelease = "0.4";
         string[] ids = ["33333333", "44444444"];
-        if (FrozenFiles.IsRecording && FrozenFiles.Release.Equals(FirstRelease, StringComparison.Ordinal))
+        if (FrozenFiles.IsRecording)
         {
             string folder = Directory.CreateDirectory(FrozenFiles.PathOf("listed-tokens")).FullName;
             new ConfigurationFile(folder).SaveListedTokens(ids);
         }
 
-        using TempDirectory copy = FrozenFiles.Copy("listed-tokens", FirstRelease);
+        using TempDirectory copy = FrozenFiles.Copy("listed-tokens");
         string frozen = File.ReadAllText(copy["listed-tokens"]);
         var file = new ConfigurationFile(copy.Path);
         Assert.Equal(ids, file.ReadListedTokens());

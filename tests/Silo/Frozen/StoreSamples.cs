@@ -14,7 +14,8 @@ namespace Diststore.Silo.Tests.Frozen;
 
 /// <summary>
 /// The content of the frozen stores and of the backup, and their recording. The store <c>primary</c> has the data. The
-/// store <c>learner</c> has the state that a single node never has.
+/// store <c>learner</c> has the state that a single node never has, and the store <c>witness</c> has the log of a
+/// witness.
 /// </summary>
 public sealed class StoreSamples : IAsyncLifetime
 {
@@ -57,6 +58,7 @@ public sealed class StoreSamples : IAsyncLifetime
         {
             await RecordAsync("primary", FillPrimaryAsync);
             await RecordAsync("learner", FillLearnerAsync);
+            await RecordAsync("witness", FillWitnessAsync);
         }
     }
 
@@ -107,6 +109,24 @@ public sealed class StoreSamples : IAsyncLifetime
         [
             new("pending", Bytes(LongText), "text/csv", new(applied.Epoch, applied.Sequence + 1), Later),
             new("deleted-by-pending", Value: null, Format: default, new(applied.Epoch, applied.Sequence + 2)),
+        ];
+
+    /// <summary>Returns a view in which the former master recovers from the witness with that store.</summary>
+    internal static MasterView ViewOfWitness(Guid storeId) =>
+        View with
+        {
+            OtherInSync = false,
+            Witness = new Witness(new MasterId("c", storeId, Id(10)), View.Other!, LogId: 5, IsRecovering: true),
+        };
+
+    /// <summary>Returns the batches in the witness's log. Each comes with the commit of the one before it.</summary>
+    internal static Batch[] WitnessBatches() =>
+        [
+            .. new LogPosition[] { new(6, 8), new(6, 10) }.Select(static before => new Batch(
+                before,
+                [.. PendingAfter(before)],
+                RecordedAt
+            )),
         ];
 
     private static Guid Id(int number) => new($"{number:D32}");
@@ -214,6 +234,16 @@ public sealed class StoreSamples : IAsyncLifetime
             "LTRIM trimmed 280 -1",
             "DEL dropped",
         ];
+
+    private static async Task FillWitnessAsync(RocksStore store, TestTime time)
+    {
+        MasterView view = ViewOfWitness(store.Id);
+        await store.AdoptAsync(view, asPrimary: false);
+        foreach (Batch batch in WitnessBatches())
+        {
+            await store.WitnessLog.AppendAsync(view.Witness!.LogId, batch, commit: batch.Before);
+        }
+    }
 
     // A full sync that has all its pages, and a part of the changes since.
     private static async Task FillLearnerAsync(RocksStore store, TestTime time)

@@ -129,6 +129,51 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
         await AssertIntactAsync(store);
     }
 
+    [Fact]
+    public async Task The_store_of_a_witness_has_its_view_and_its_log_and_is_written_on()
+    {
+        using TempDirectory copy = FrozenFiles.Copy("witness");
+        await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
+        Assert.Equal(ViewOfWitness(store.Id), store.State.View);
+        long logId = store.State.View!.Witness!.LogId;
+        Batch[] frozen = WitnessBatches();
+        Assert.Equal(frozen[^1].Before, store.WitnessLog.State.Commit);
+
+        var next = new Batch(frozen[^1].Last, [.. PendingAfter(frozen[^1].Last)], RecordedAt);
+        await store.WitnessLog.AppendAsync(logId, next, commit: next.Before);
+        WitnessPage page = await store.WitnessLog.ReadAsync(logId, offset: 0, after: 0);
+
+        Assert.True(page.IsComplete);
+        Assert.Equal(frozen.Append(next).SelectMany(PartsOf), page.Batches.SelectMany(PartsOf));
+
+        static IEnumerable<object> PartsOf(Batch batch) => [batch.Before, batch.OrderedAt, .. batch.Entries];
+    }
+
+    /// <summary>An earlier release must refuse such a store afterwards, because it would ignore a witness.</summary>
+    [Theory]
+    [InlineData(FrozenFiles.FirstCandidate)]
+    [InlineData(FrozenFiles.FirstRelease)]
+    public async Task A_store_of_format_9_gets_the_current_format_and_keeps_its_identity(string release)
+    {
+        using TempDirectory copy = FrozenFiles.Copy("primary", release);
+        byte[] before = ReadIdentityRow();
+        await using (RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time)))
+        {
+            Assert.Equal(WitnessLogState.None, store.WitnessLog.State);
+            await AssertIntactAsync(store);
+        }
+
+        byte[] after = ReadIdentityRow();
+        Assert.Equal((9, 10), (MetaRows.ReadFormat(before), MetaRows.ReadFormat(after)));
+        Assert.Equal(MetaRows.ReadIdentity(before), MetaRows.ReadIdentity(after));
+
+        byte[] ReadIdentityRow()
+        {
+            using RocksDbHandle db = RocksDbHandle.Open(copy.Path, blockCacheBytes: 1 << 20, isReadOnly: true);
+            return db.Get(ColumnFamily.Meta, MetaRows.Identity)!;
+        }
+    }
+
     private async Task ReadAndWriteOnAsync(RocksStore store, (string, string) ofPendingBatch)
     {
         await AssertIntactAsync(store);
