@@ -163,10 +163,11 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     // The primary repeats a batch after each timeout. A repeat joins the append that is under way, for a limited time.
-    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its grace period.
+    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its grace period. If that append
+    // has just succeeded, the repeat gets its result too, and does not wait behind other writes to a slow disk.
     private Task<AppendResult> AppendAsync(long epoch, Batch batch)
     {
-        if (_lastAppend is { Result.IsCompleted: false } last && last.Epoch == epoch && last.Last == batch.Last)
+        if (_lastAppend is { } last && last.Epoch == epoch && last.Last == batch.Last && CanJoin(last.Result))
         {
             TimeSpan limit = 2 * (context.Settings.ReplyTimeout + context.Settings.GracePeriodFor(batch));
             return last.Result.WaitAsync(limit, context.Time);
@@ -176,6 +177,11 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         Task<AppendResult> result = context.Store.AppendAsync(epoch, batch).AsTask();
         _lastAppend = (epoch, batch.Last, result);
         return result;
+
+        bool CanJoin(Task<AppendResult> append) =>
+            append is { IsCompletedSuccessfully: true, Result.Status: AppendStatus.Persisted }
+                ? context.State.Last == batch.Last
+                : !append.IsCompleted;
     }
 
     // Reports once in each view, because the primary repeats the batch until the registry has removed this node.
