@@ -108,7 +108,7 @@ public sealed class LimpDetectorTests
         Run(Window, fsyncOfA: 400);
         Assert.Equal(
             "a ping and an fsync take 400 ms, against 2 ms on b; to replace it, run 'diststore step-down a' and then "
-                + "again 'diststore step-down a' (writes are on one disk until another node has copied the data)",
+                + "again 'diststore step-down a'",
             Assert.Single(_events).Detail
         );
 
