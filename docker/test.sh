@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image and tries compose.yaml as the guides say: an import from Redis, "down" and "up" without a variable,
-# tokens, settings, HTTP, multicast, the dashboard, monitoring, backup and restore, and the loss of each node under writes.
+# "stop" and "start", tokens, settings, HTTP, multicast, the dashboard, monitoring, backup and restore, and the loss of
+# each node under writes.
 #
 #   [SDK_IMAGE=...] [RUNTIME_IMAGE=...] docker/test.sh
 #   DISTSTORE_IMAGE=IMAGE docker/test.sh                    tries an image that exists
@@ -128,6 +129,15 @@ check_down_and_up() {
   expect "$keys" print_keys
   expect_configuration
   expect $'first\nsecond' redis -n 1 LRANGE moved 0 -1
+  await_health
+}
+
+check_stop_and_start() {
+  step "stop and start"
+  expect OK redis SET stopped after-this
+  quietly stop
+  quietly start
+  await after-this redis GET stopped
   await_health
 }
 
@@ -293,6 +303,7 @@ fi
 check_import
 check_configuration
 check_down_and_up
+check_stop_and_start
 check_clients
 check_multicast
 check_refusals

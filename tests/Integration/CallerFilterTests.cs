@@ -39,14 +39,14 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
         (Admins, typeof(INodeAdmin), "StartOwnBackup StepDown"),
         (NodesOnly, typeof(IPrimary), "Write Query ReadSnapshot List ReadChanges CallBroker"),
         (NodesOnly, typeof(IPrimary), "GetInvalidations Poll FindInLog"),
-        (NodesOnly, typeof(IReplica), "Replicate ReconcileLog ConfirmEpoch"),
+        (NodesOnly, typeof(IReplica), "Replicate ReconcileLog ConfirmEpoch ReadWitnessLog"),
         (NodesOnly, typeof(ISyncSource), "StartSync ReadPage ReadSyncChanges StartStream CheckStream"),
         (NodesOnly, typeof(IPeer), "Ping Fetch FetchLocalOnly Scrub ReadVersions ReadQuarantinedIndex"),
         (RegistryOnly, typeof(IPeer), "Announce"),
         (NodesOnly, typeof(IPeerCallsGrain), "ExchangeChunk"),
         (NodesOnly, typeof(IMonitorGrain), "ReadStats Holds Confirm AddEvents ReadEvents"),
         (NodesOnly, typeof(IRegistry), "Read CheckStorage Elect Report RemoveFromInSync AddToInSync HandOver Leave"),
-        (NodesOnly, typeof(IRegistry), "ForceElection StartMaintenance"),
+        (NodesOnly, typeof(IRegistry), "DropWitness ForceElection StartMaintenance"),
     ];
 
     [Fact]

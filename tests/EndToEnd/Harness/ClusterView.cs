@@ -16,6 +16,12 @@ internal sealed record ClusterView(
     IReadOnlyDictionary<string, string> Roles
 )
 {
+    /// <summary>The witness's name, or <see langword="null"/>.</summary>
+    public string? Witness { get; init; }
+
+    /// <summary>The name of the master for which the witness keeps the writes, or <see langword="null"/>.</summary>
+    public string? FormerMaster { get; init; }
+
     /// <summary>Both masters if both are in sync, otherwise empty.</summary>
     public IReadOnlyList<string> Masters => Primary is not null && Secondary is not null ? [Primary, Secondary] : [];
 
@@ -55,12 +61,17 @@ internal sealed record ClusterView(
             Name(view, "secondary"),
             nodes,
             roles
-        );
+        )
+        {
+            Witness = Name(view, "witness"),
+            FormerMaster = Name(view, "formerMaster"),
+        };
     }
 
     /// <inheritdoc/>
     public override string ToString() =>
         $"epoch {Epoch}, primary {Primary ?? "none"}, secondary {Secondary ?? "none"}, "
+        + (Witness is null ? "" : $"witness {Witness} for {FormerMaster}, ")
         + $"nodes {string.Join(' ', Nodes.Select(node => $"{node.Key}:{Roles[node.Key]}:{node.Value}"))}";
 
     private static string? Name(JsonElement view, string role) =>
