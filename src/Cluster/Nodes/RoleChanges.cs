@@ -127,6 +127,8 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             PingReply?[] others = await context.PingOthersAsync();
             if (!CanVotersSpareThisNode(others))
             {
+                // The voter outlives the node for a moment. Its vote would let the others take the role after all.
+                context.Services.StopVoting();
                 return;
             }
 

@@ -64,6 +64,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly Func<FoundingOffer> _readOffer;
     private Task _slotCheck = Task.CompletedTask;
     private volatile string? _notCountedReason = "the voter does not count yet";
+    private volatile bool _hasStoppedAnswering;
 
     private VoterProcess(
         VoterOptions options,
@@ -107,7 +108,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         };
         _voter = new Voter(voterContext, folder.Saved);
         _scheduledVoter = new LocalVoter(_voter, _scheduler);
-        _httpServer.Run(context => VoterServer.ServeAsync(context, _scheduledVoter, _readOffer));
+        _httpServer.Run(ServeAsync);
         Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System)
         {
             Timeouts = options.Timeouts,
@@ -203,6 +204,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     /// <inheritdoc/>
     public IVoter At(string address) => address == _address ? _scheduledVoter : _otherVoters.At(address);
 
+    /// <summary>Makes the calls of other processes fail, as if this one had ended. Thread-safe.</summary>
+    public void StopAnswering() => _hasStoppedAnswering = true;
+
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
@@ -212,6 +216,17 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         _otherVoters.Dispose();
         _folder.Dispose();
         _stop.Dispose();
+    }
+
+    private Task ServeAsync(HttpContext context)
+    {
+        if (_hasStoppedAnswering)
+        {
+            context.Abort();
+            return Task.CompletedTask;
+        }
+
+        return VoterServer.ServeAsync(context, _scheduledVoter, _readOffer);
     }
 
     private async Task<FoundingOffer> AskFounderAsync(string address)
