@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Security.Cryptography;
 using Diststore.EndToEnd.Tests.Harness;
 using Diststore.EndToEnd.Tests.Workloads;
 using Diststore.Storage.Files;
@@ -16,10 +17,12 @@ namespace Diststore.EndToEnd.Tests.Failovers;
 public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int UsualMegabytes = 100;
+    private const int MinLogMegabytes = 500; // more than a node needs for itself and for its garbage
     private const int ValuesPerMegabyte = 10;
     private const string Dropped = "Writes are on one disk";
 
     private static readonly int Megabytes = LongRun.Number("DISTSTORE_WITNESS_MEGABYTES", UsualMegabytes);
+    private static readonly byte[] Noise = RandomNumberGenerator.GetBytes(4 << 20);
     private static readonly TimeSpan Deadline = Eventually.Timeout + TimeSpan.FromSeconds(Megabytes / 5);
 
     private ProcessCluster _cluster = null!;
@@ -82,7 +85,7 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         first.Kill();
         await WaitForWitnessAsync(third, first);
         await _load.WaitForProgressAsync();
-        double rate = await _load.MeasureRateAsync(WaitForCopyAsync(third, Megabytes * ValuesPerMegabyte * 3 / 4));
+        double rate = await _load.MeasureRateAsync(WaitForCopyAsync(third, Megabytes * 3 / 4));
         output.WriteLine($"{healthyRate:F0} writes a second with two masters, {rate:F0} during the copy");
         output.WriteLine($"the witness and learner has {Describe(third)}");
 
@@ -178,14 +181,10 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         await StartAsync();
         (SiloProcess former, SiloProcess primary, SiloProcess witness) = await BeginRestartAsync(NodeRole.Secondary);
 
-        // The first pass lets the heap reach its working size.
-        await FillAsync(primary, UsualMegabytes);
-        long before = witness.Process.MemoryMiB("VmRSS");
         output.WriteLine($"the witness has {Describe(witness)}");
-        await FillAsync(primary, Megabytes);
-        long growth = witness.Process.MemoryMiB("VmRSS") - before;
+        await FillAsync(primary, Math.Max(Megabytes, MinLogMegabytes));
         output.WriteLine($"the witness has {Describe(witness)}");
-        Assert.True(growth < Megabytes / 2, $"its memory has grown by {growth} MiB");
+        Assert.InRange(witness.Process.MemoryMiB("VmHWM"), 0, MinLogMegabytes);
 
         await HarmDiskAsync(primary, DiskFault.Lost);
         await TakeOverAsync(former, witness);
@@ -199,13 +198,8 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task A_full_disk_of_the_witness_ends_in_an_event_and_harms_nothing_else(bool isFilledByOtherFile)
     {
         _smallDisk = SmallDisk.Mount("64m");
-        await StartAsync(
-            new ClusterShape
-            {
-                Nodes = 3,
-                SettingsOf = name => name == "node-03" ? [$"Data:Path={_smallDisk.Path}/data"] : [],
-            }
-        );
+        string[] small = [$"Data:Path={_smallDisk.Path}/data", "Masters:Eligible=false"]; // the data would not fit
+        await StartAsync(new ClusterShape { Nodes = 3, SettingsOf = name => name == "node-03" ? small : [] });
         (SiloProcess former, SiloProcess primary, SiloProcess witness) = await BeginRestartAsync(NodeRole.Secondary);
         Assert.Equal("node-03", witness.Name);
 
@@ -237,9 +231,8 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
     // Returns a value that cannot be compressed.
     private static byte[] ValueOf(int number)
     {
-        byte[] value = new byte[1_000_000 / ValuesPerMegabyte];
-        new Random(number).NextBytes(value);
-        return value;
+        const int Bytes = 1_000_000 / ValuesPerMegabyte;
+        return Noise.AsSpan(new Random(number).Next(Noise.Length - Bytes), Bytes).ToArray();
     }
 
     // The keys descend, so that a copy ends with the oldest ones. These are in tables, and not in memory.
@@ -299,12 +292,12 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
             _cluster.Tails
         );
 
-    private Task WaitForCopyAsync(SiloProcess learner, int entries) =>
+    private Task WaitForCopyAsync(SiloProcess learner, int megabytes) =>
         Eventually.TrueAsync(
             async () =>
             {
-                long copied = await Metrics.SumAsync(learner.Http, "diststore_sync_entries_total", "kind=\"full\"");
-                return copied >= entries ? null : $"{copied} of {entries} entries are copied";
+                long copied = await Metrics.SumAsync(learner.Http, "diststore_store_size_bytes") / 1_000_000;
+                return copied >= megabytes ? null : $"{copied} of {megabytes} MB are copied";
             },
             Deadline,
             _cluster.Tails
@@ -369,5 +362,6 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         new FileInfo(Path.Combine(_cluster.DataOf(witness), DataDirectory.WitnessName)).Length;
 
     private string Describe(SiloProcess witness) =>
-        $"a log of {LogBytesOf(witness) / 1e6:F1} MB, and {witness.Process.MemoryMiB("VmRSS")} MiB of resident memory";
+        $"a log of {LogBytesOf(witness) / 1e6:F1} MB, and {witness.Process.MemoryMiB("VmRSS")} MiB of resident memory, "
+        + $"at most {witness.Process.MemoryMiB("VmHWM")}";
 }
