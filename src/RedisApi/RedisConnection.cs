@@ -486,7 +486,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             await sending.WaitAsync(WaitTimes.RetryPause, Time).IgnoreFailure();
         }
 
-        await sending;
+        await _session.Pipelines.WaitForReaderAsync(sending);
     }
 
     // The write loop. The caller may clear its RespWriter at once: small replies are one piece, which is copied before

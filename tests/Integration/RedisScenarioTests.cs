@@ -100,9 +100,10 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         Assert.Equal("*-1", await redis.AskAsync("BLPOP empty 0.001")); // triggers the ack of the first pop
         await Eventually.TrueAsync(() => _arrived.Contains(typeof(AckPop)));
 
-        // A gateway sends these only if a job is long, or a client is lost before it has its reply.
+        // A gateway sends these only if a job is long, a client is lost before it has its reply, or a flush is huge.
         var requeue = new CommandRequest([
             [new ExtendAckDeadline("unknown", TimeSpan.Zero), UnackedPops.RequeueNow("unknown")],
+            [new DeleteKeys(["unknown"], Through: default)],
         ]);
         WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
         Assert.Equal(WriteOutcome.Done, requeued.Outcome);

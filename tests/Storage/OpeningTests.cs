@@ -50,11 +50,11 @@ public sealed class OpeningTests : IDisposable
         await MakeAsync();
         using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
         {
-            db.Put(MetaRows.Identity, new RowWriter().Int(MetaRows.Format - 1).Written);
+            db.Put(MetaRows.Identity, new RowWriter().Int(8).Written);
             db.DropColumnFamily("lengths");
         }
 
-        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9)");
+        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 8, this one reads 9 to 10)");
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using Diststore.Core.Concurrency;
 using Diststore.Core.Model.Commands;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
@@ -168,6 +169,24 @@ internal sealed class ClientPipelines(
 
     /// <summary>Called when the connection executes no further command.</summary>
     public void OnEnded() => _ended.TrySetResult();
+
+    /// <summary>
+    /// Waits until the client has read its replies. If that takes long, the client has closed only its sending side,
+    /// and its group does not wait for it any longer.
+    /// </summary>
+    public async ValueTask WaitForReaderAsync(Task sent)
+    {
+        if (Volatile.Read(ref _holdsGroupBack))
+        {
+            await sent.WaitAsync(WaitTimes.DisconnectCheckDelay, cluster.Time).IgnoreFailure();
+            if (!sent.IsCompleted)
+            {
+                OnEnded();
+            }
+        }
+
+        await sent;
+    }
 
     public bool HasGivenUp(bool isDelayed)
     {

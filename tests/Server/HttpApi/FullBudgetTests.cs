@@ -79,7 +79,10 @@ public sealed class FullBudgetTests : IAsyncLifetime
         _time.Advance(stalls ? MemoryBudget.Patience : ClientAccount.MaxStall);
         _time.FireAll(MemoryBudget.RoomCheckPeriod);
 
-        Answer answer = await _time.FireUntilAsync(WaitTimes.RetryPause, put);
+        Answer answer = await _time.FireUntilAsync(
+            WaitTimes.CheckPeriod,
+            _time.FireUntilAsync(WaitTimes.RetryPause, put)
+        );
         Assert.Equal((status, stalls), (answer.Status, other.HasEnded));
     }
 

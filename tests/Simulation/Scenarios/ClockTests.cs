@@ -84,6 +84,18 @@ public sealed class ClockTests
     }
 
     [Fact]
+    public void A_lone_master_that_restarts_takes_the_time_that_a_node_with_a_wrong_clock_has_kept()
+    {
+        SimNode primary = Primary;
+        Third.JumpWallClock(TimeSpan.FromHours(-2));
+        _cluster.Kill(_cluster.Masters[1], TimeSpan.FromSeconds(12));
+        _cluster.Kill(primary, TimeSpan.FromSeconds(1));
+        _cluster.RunFor(SettlingTime);
+
+        AssertExpiresInTime("later", Put("later"));
+    }
+
+    [Fact]
     public void The_time_follows_a_majority_of_the_clocks()
     {
         _cluster.Time.MustBeRight = false;

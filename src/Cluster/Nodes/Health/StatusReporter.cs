@@ -183,7 +183,8 @@ internal sealed class StatusReporter(
                 state.LiveBytes,
                 state.Entries,
                 datagramMonitor.Mode,
-                context.Settings.ComparedLimits
+                context.Settings.ComparedLimits,
+                context.Clock.HasAnchor ? context.UtcNow : null
             ),
         };
     }

@@ -13,7 +13,8 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
 
-    // The longest wait for a majority that agrees, after a start of all nodes. Machines do not start at the same moment.
+    // The longest wait for a majority that agrees, after a start of all nodes. Machines do not start at the same
+    // moment.
     private static readonly TimeSpan MaxFirstWait = TimeSpan.FromSeconds(5);
 
     // Clocks that differ by less than this agree, and smaller corrections are not logged.
@@ -21,7 +22,8 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
 
     /// <summary>
     /// Gives a time to a node that has inherited none from a former primary. Must end before the first batch. If no
-    /// majority agrees in time, the earlier clock wins, because the later one could expire all entries at once.
+    /// majority agrees, it takes the time that another node has kept. Without such a node, the earlier clock wins after
+    /// a while, because the later one could expire all entries at once.
     /// </summary>
     public async Task StartAsync()
     {
@@ -29,9 +31,14 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         while (!context.Clock.HasAnchor && !primary.HasEnded && await ReadClocksAsync() is { } round)
         {
             bool doMostAgree = round.HasMajority && round.Latest - round.Earliest < Tolerance;
-            if (doMostAgree || round.Readings.Length == round.NodeCount || context.TimeSince(startedAt) >= MaxFirstWait)
+            DateTimeOffset? time = doMostAgree ? round.Corrected : round.Readings.Max(static one => one.ClusterTime);
+            if (
+                time is not null
+                || round.Readings.Length == round.NodeCount
+                || context.TimeSince(startedAt) >= MaxFirstWait
+            )
             {
-                SetTime(round, doMostAgree ? round.Corrected : round.Earliest);
+                SetTime(round, time ?? round.Earliest);
                 return;
             }
 
@@ -89,18 +96,18 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
 
     private async Task<Reading?> ReadClockAsync(string name, long startedAt)
     {
-        DateTimeOffset? clock = context.Time.GetUtcNow();
-        if (name != context.Name)
-        {
-            PingReply? reply = await context.CallAsync(name, static node => node.Peer.PingAsync(write: false));
-            clock = reply?.Details.Clock;
-        }
-
-        return clock is { } read ? new Reading(read - context.TimeSince(startedAt), read) : null;
+        NodeDetails? details =
+            name == context.Name
+                ? new NodeDetails(Clock: context.Time.GetUtcNow())
+                : (await context.CallAsync(name, static node => node.Peer.PingAsync(write: false)))?.Details;
+        TimeSpan roundTrip = context.TimeSince(startedAt);
+        return details is null
+            ? null
+            : new Reading(details.Clock - roundTrip, details.Clock, details.ClusterTime - roundTrip);
     }
 
     // The bounds of what a wall clock showed at the start of the round. The node read it within the round trip.
-    private sealed record Reading(DateTimeOffset Min, DateTimeOffset Max);
+    private sealed record Reading(DateTimeOffset Min, DateTimeOffset Max, DateTimeOffset? ClusterTime);
 
     // Time is the cluster's time at the start of the round.
     private sealed record Round(DateTimeOffset Time, long Timestamp, Reading[] Readings, int NodeCount)

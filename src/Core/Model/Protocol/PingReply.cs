@@ -177,6 +177,7 @@ public sealed record DiskReport(
 /// <param name="StoredKeys">The number of replicated keys on its disk.</param>
 /// <param name="WhoHas">The way in which it asks for keys; <see langword="null"/> at the primary.</param>
 /// <param name="Limits">Its limits that must equal those of other processes, by the name of their setting.</param>
+/// <param name="ClusterTime">The time that it has from a primary; <see langword="null"/> if it has none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodedetails")]
 public sealed record NodeDetails(
     [property: Id(0)] string? Url = null,
@@ -187,5 +188,6 @@ public sealed record NodeDetails(
     [property: Id(5)] long LiveBytes = 0,
     [property: Id(6)] long StoredKeys = 0,
     [property: Id(7)] WhoHasMode? WhoHas = null,
-    [property: Id(9)] Dictionary<string, string>? Limits = null
+    [property: Id(9)] Dictionary<string, string>? Limits = null,
+    [property: Id(10)] DateTimeOffset? ClusterTime = null
 );

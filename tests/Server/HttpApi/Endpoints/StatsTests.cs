@@ -50,7 +50,8 @@ public sealed class StatsTests : IAsyncLifetime
             FakeStore.Name,
             ForwardReason: ForwardReason.Miss
         );
-        await _time.FireUntilAsync(WaitTimes.RetryPause, SendAsync("import", HttpMethod.Get, "/v1/kv/a"));
+        var failing = _time.FireUntilAsync(WaitTimes.RetryPause, SendAsync("import", HttpMethod.Get, "/v1/kv/a"));
+        await _time.FireUntilAsync(WaitTimes.CheckPeriod, failing); // if the pause has ended before the first probe
         await SendAsync("import", HttpMethod.Get, "/health/ready");
         await SendAsync("import", HttpMethod.Get, "/v1/cluster");
 

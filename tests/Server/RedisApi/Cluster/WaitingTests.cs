@@ -268,6 +268,28 @@ public sealed class WaitingTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_half_closed_client_that_reads_nothing_does_not_stop_the_writes_of_its_group()
+    {
+        await AskAsync("SETRANGE big 1000000 x");
+        int attempts = _attempts;
+        var mayWrite = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _beforeWrite = (_, cancellation) => mayWrite.Task.WaitAsync(cancellation);
+        using var socket = new TcpClient();
+        await socket.ConnectAsync(IPAddress.Loopback, _server.Port);
+        using var old = new Wire(socket);
+        await old.WriteAsync(Wire.Encode("SET k old") + string.Concat(Enumerable.Repeat(Wire.Encode("GET big"), 40)));
+        socket.Client.Shutdown(SocketShutdown.Send);
+        await Eventually.TrueAsync(() => _attempts > attempts);
+        _time.Advance(2 * WaitTimes.DisconnectCheckDelay);
+        ClientGroup group = _server.RedisServices.Sessions.Values.First().Group;
+        await Eventually.TrueAsync(() => !_server.RedisServices.Writes.Calls.Abandoned.Of(group).IsCompleted);
+        mayWrite.SetResult();
+
+        Assert.Equal("+OK", await AskAsync("SET k new"));
+        Assert.Equal("new", await AskAsync("GET k"));
+    }
+
+    [Fact]
     public async Task The_write_in_doubt_of_a_closed_connection_is_fenced_before_the_next_write_of_its_group()
     {
         var lateReply = new TaskCompletionSource<WriteResult>(TaskCreationOptions.RunContinuationsAsynchronously);
