@@ -35,9 +35,6 @@ public sealed record HostServices
     /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 
-    /// <summary>Keeps the voter of this process from counting for a new view, until the process ends.</summary>
-    public Action StopVoting { get; init; } = static () => { };
-
     /// <summary>
     /// Returns why the voter of this node has not counted toward a quorum since its start, or null. Thread-safe.
     /// </summary>

@@ -14,8 +14,6 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     /// <summary>A stopping master waits this long for a successor, which may have to sync first.</summary>
     public static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
 
-    private const int MinVotersToSpareOne = 3;
-
     private volatile bool _isStopping;
 
     /// <summary>True if the node is stopping. Thread-safe.</summary>
@@ -127,8 +125,6 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             PingReply?[] others = await context.PingOthersAsync();
             if (!CanVotersSpareThisNode(others))
             {
-                // The voter outlives the node for a moment. Its vote would let the others take the role after all.
-                context.Services.StopVoting();
                 return;
             }
 
@@ -170,7 +166,7 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
     {
         int voters = context.Services.Voters().Voters.Length;
         int staying = others.Count(static other => other is { Voters: not null, IsLeaving: false });
-        return voters < MinVotersToSpareOne || staying > voters / 2;
+        return voters < VoterReport.MinToSpareOne || staying > voters / 2;
     }
 
     // A primary that stops too needs the witness for its last writes, and may not be the first to return.

@@ -32,6 +32,7 @@ public sealed class MasterRegistry : IRegistry
     private readonly MasterRegistryLog _log;
     private readonly Func<RegistrySettings> _settings;
     private readonly LimpDetector _limps;
+    private readonly LonePrimaryDelay _lonePrimary;
     private readonly SingleFlight<StoredView> _reads;
     private readonly SingleFlight<MasterView?> _rounds;
     private readonly SingleFlight<MasterView, bool> _checks = new();
@@ -80,6 +81,7 @@ public sealed class MasterRegistry : IRegistry
         _settings = settings ?? (static () => new RegistrySettings());
         _timeouts = new FailureTimeouts(_settings().ReplyTimeout);
         _limps = new LimpDetector(_log, _settings);
+        _lonePrimary = new LonePrimaryDelay(transport, name => PingAsync(name, write: false), time);
         _startedAt = time.GetTimestamp();
         _reads = new SingleFlight<StoredView>(storage.ReadAsync);
         _rounds = new SingleFlight<MasterView?>(RunRoundAsync);
@@ -190,7 +192,7 @@ public sealed class MasterRegistry : IRegistry
         }
 
         return await HasWrittenAsync(view.Primary)
-            ? await ReplaceAsync(stored, WitnessPolicy.Drop(view, reason))
+            ? await ReplaceAsync(stored, WitnessPolicy.RenewOrDrop(view, reason, _detector))
             : view;
     }
 
@@ -568,6 +570,11 @@ public sealed class MasterRegistry : IRegistry
     private async Task<MasterView?> ReplaceOnceAsync(StoredView stored, ViewChange change)
     {
         MasterView next = change.Next;
+        if (await _lonePrimary.DelaysAsync(stored.View, next, _detector))
+        {
+            return stored.View;
+        }
+
         bool isReplaced = false;
         try
         {

@@ -33,6 +33,22 @@ internal static class WitnessPolicy
     public static ViewChange Drop(MasterView view, string reason) =>
         new(view with { Epoch = view.Epoch + 1, Witness = null, RestartGrace = null }, reason);
 
+    /// <summary>
+    /// Answers a primary that has lost the witness. If that has restarted and is back, it still has its log, so the
+    /// primary tries again in a new view.
+    /// </summary>
+    public static ViewChange RenewOrDrop(MasterView view, string reason, FailureDetector detector) =>
+        detector.FindByStore(view.Witness!.Node) is { IsLeaving: false } back && back.Id != view.Witness.Node
+            ? new(
+                view with
+                {
+                    Epoch = view.Epoch + 1,
+                    Witness = view.Witness with { Node = back.Id },
+                },
+                "the witness is back"
+            )
+            : Drop(view, reason);
+
     /// <summary>Returns why the witness of a view whose primary works is of no use, or null.</summary>
     public static string? FindReasonToDrop(Witness witness, FailureDetector detector)
     {

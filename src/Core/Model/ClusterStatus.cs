@@ -163,6 +163,9 @@ public sealed record VoterReport(
     [property: Id(2)] string? Own = null
 )
 {
+    /// <summary>With fewer voters, a majority needs all of them.</summary>
+    public const int MinToSpareOne = 3;
+
     /// <summary>The report of a node that is not a voter.</summary>
     public static VoterReport None { get; } = new(Number: 0, Voters: []);
 

@@ -70,8 +70,8 @@ internal static class ServerCommands
         reply.Ok();
     }
 
-    // Each in-sync master has all acknowledged writes on its disk, so there is nothing to wait for. The primary counts
-    // these masters, because this process learns a second later that the secondary is gone.
+    // An acknowledged write is on its disks already, so there is nothing to wait for. The primary counts these
+    // disks, because this process learns a second later that the secondary is gone.
     private static async ValueTask WaitAsync(Session session, byte[][] arguments, RespWriter reply)
     {
         CommandContext.Require(
@@ -88,7 +88,7 @@ internal static class ServerCommands
             reply.Integer(1);
         }
 
-        reply.Integer(totals.InSync - 1);
+        reply.Integer(totals.Disks - 1);
     }
 
     private static void GetSlowLog(Session session, byte[][] arguments, RespWriter reply)

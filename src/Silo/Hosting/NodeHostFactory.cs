@@ -142,14 +142,6 @@ internal sealed partial class NodeHostFactory(
             Warnings = () => [.. settings.CurrentWarnings, .. clustering.Configuration.Warnings],
             ClusterWarnings = () => clustering.Warnings,
             Voters = () => clustering.Voters,
-            StopVoting = () =>
-            {
-                // A node that has failed starts again in this process.
-                if (!fault.Reason.IsCompleted)
-                {
-                    clustering.StopVoting();
-                }
-            },
             VoterProblem = () => clustering.VoterProblem,
             Down = () => clustering.Roster.Down,
             IsCacheOnly = clustering.Roster.IsCacheOnly,

@@ -56,12 +56,6 @@ internal sealed class VotersCluster(
         await restore.RunAsync(storeId, isOnlyVoter: () => voter.Report.Voters.Length == 1, onWaiting, stop);
     }
 
-    public override void StopVoting()
-    {
-        base.StopVoting();
-        voter.StopAnswering();
-    }
-
     public override async ValueTask DisposeAsync()
     {
         await Configuration.DisposeAsync();

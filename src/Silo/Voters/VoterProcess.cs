@@ -64,7 +64,6 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly Func<FoundingOffer> _readOffer;
     private Task _slotCheck = Task.CompletedTask;
     private volatile string? _notCountedReason = "the voter does not count yet";
-    private volatile bool _hasStoppedAnswering;
 
     private VoterProcess(
         VoterOptions options,
@@ -108,7 +107,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         };
         _voter = new Voter(voterContext, folder.Saved);
         _scheduledVoter = new LocalVoter(_voter, _scheduler);
-        _httpServer.Run(ServeAsync);
+        _httpServer.Run(context => VoterServer.ServeAsync(context, _scheduledVoter, _readOffer));
         Metadata = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System)
         {
             Timeouts = options.Timeouts,
@@ -204,9 +203,6 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     /// <inheritdoc/>
     public IVoter At(string address) => address == _address ? _scheduledVoter : _otherVoters.At(address);
 
-    /// <summary>Makes the calls of other processes fail, as if this one had ended. Thread-safe.</summary>
-    public void StopAnswering() => _hasStoppedAnswering = true;
-
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
@@ -216,17 +212,6 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         _otherVoters.Dispose();
         _folder.Dispose();
         _stop.Dispose();
-    }
-
-    private Task ServeAsync(HttpContext context)
-    {
-        if (_hasStoppedAnswering)
-        {
-            context.Abort();
-            return Task.CompletedTask;
-        }
-
-        return VoterServer.ServeAsync(context, _scheduledVoter, _readOffer);
     }
 
     private async Task<FoundingOffer> AskFounderAsync(string address)

@@ -350,7 +350,7 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
                 )),
         ];
         bool more = keys.Length > query.Limit;
-        var totals = new KeyTotals(new(new long[KeyCounts.Length]), LiveBytes, 0, 0, InSync: 1, EvictableDatabases: []);
+        var totals = new KeyTotals(new(new long[KeyCounts.Length]), LiveBytes, 0, 0, Disks: 1, EvictableDatabases: []);
         LogPosition position = ListedUpTo ?? new LogPosition(1, _sequence);
         ListResult page =
             query.Fields == ListFields.Count

@@ -72,6 +72,10 @@ internal sealed class WitnessScenarios
             Stop(away);
             Write(keys: 20);
             SimNode lost = Primary;
+            Assert.Equal(
+                2,
+                _cluster.Call(lost, static node => node.ListAsync(ListQuery.OfTotals)).Value!.Totals!.Disks
+            );
             LoseDisk(lost);
             _cluster.StartIfDown(away);
             Write(keys: 2);

@@ -79,7 +79,7 @@ public sealed record KeyCounts([property: Id(0)] long[] Values)
 /// <param name="LiveBytes">See <see cref="StoreState.LiveBytes"/>.</param>
 /// <param name="MaxBytes">The quota; 0 for none.</param>
 /// <param name="EvictedKeys">The keys that the primary has evicted since it took its role.</param>
-/// <param name="InSync">The size of the in-sync set.</param>
+/// <param name="Disks">The number of disks that have each acknowledged write.</param>
 /// <param name="EvictableDatabases">The databases from which the primary evicts.</param>
 /// <param name="EventFlags">The cluster's flags for keyspace events.</param>
 /// <param name="ExpiredKeys">The keys that the primary has removed for their expiry since it took its role.</param>
@@ -91,7 +91,7 @@ public sealed record KeyTotals(
     [property: Id(1)] long LiveBytes,
     [property: Id(2)] long MaxBytes,
     [property: Id(3)] long EvictedKeys,
-    [property: Id(4)] int InSync,
+    [property: Id(4)] int Disks,
     [property: Id(5)] int[] EvictableDatabases,
     [property: Id(6)] KeyEventMask EventFlags = KeyEventMask.None,
     [property: Id(7)] long ExpiredKeys = 0,

@@ -35,6 +35,8 @@ public sealed partial class RegistryTests
 
         public bool IsEligible { get; set; } = true;
 
+        public VoterReport? Voters { get; set; }
+
         public bool HasSteppedDown { get; set; }
 
         public Guid Timeline { get; set; }
@@ -87,6 +89,7 @@ public sealed partial class RegistryTests
                     Floor,
                     StepDownEpoch: HasSteppedDown ? 4 : 0,
                     ClusterIdentity: Cluster,
+                    Voters: Voters,
                     QuarantinedStores: Quarantined,
                     Committed: Committed,
                     IsEligible: IsEligible,

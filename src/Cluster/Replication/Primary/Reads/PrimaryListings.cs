@@ -85,7 +85,7 @@ internal sealed class PrimaryListings(
             state.LiveBytes,
             context.ClusterSettings.DataMaxBytes,
             eviction.EvictedKeys,
-            primary.View.InSyncSet.Count(),
+            primary.View.Partner is null ? 1 : 2,
             [.. context.ClusterSettings.EvictableDatabases],
             evaluator.EventFlags,
             evaluator.ExpiredKeys,

@@ -1,0 +1,77 @@
+using Diststore.Cluster.Registry;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Tests.Cluster.Registry;
+
+/// <content>Three voters, of which one votes while its node starts or stops. The storage then has its
+/// majority.</content>
+public sealed partial class RegistryTests
+{
+    private static readonly VoterReport ThreeVoters = new(1, [new("a", true), new("b", true), new("c", true)]);
+
+    [Fact]
+    public async Task A_failover_waits_for_the_node_of_a_voter_that_starts_and_makes_it_the_witness()
+    {
+        MasterView view = _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        await RoundAsync();
+        _nodes.Remove("a");
+        await RoundsAsync(_registry, 10);
+        Assert.Equal(view, _nodes.View);
+
+        FakeNode c = AddVoter("c");
+        await RoundAsync();
+        Assert.Equal((_nodes["b"].Id, c.Id), (_nodes.View!.Primary, _nodes.View.Witness?.Node));
+    }
+
+    [Fact]
+    public async Task A_failover_goes_on_without_a_witness_if_that_node_never_joins()
+    {
+        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        await RoundAsync();
+        _nodes.Remove("a");
+        await RoundsAsync(_registry, (int)(LonePrimaryDelay.Limit / MasterRegistry.TickPeriod) + 2);
+
+        Assert.Equal((_nodes["b"].Id, null), (_nodes.View!.Primary, _nodes.View.Partner));
+    }
+
+    [Fact]
+    public async Task The_vote_of_a_secondary_that_stops_does_not_remove_it()
+    {
+        MasterView view = _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        await RoundAsync();
+        _nodes["b"].IsLeaving = true;
+
+        Assert.Equal(view, await _registry.RemoveFromInSyncAsync(view.Epoch, view.Primary));
+    }
+
+    [Fact]
+    public async Task A_witness_that_restarts_keeps_its_role_and_one_that_fails_again_loses_it()
+    {
+        _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
+        FakeNode c = AddVoter("c");
+        c.IsEligible = false;
+        await RoundAsync();
+        _nodes.Remove("b");
+        await RoundAsync();
+        MasterView view = _nodes.View!;
+
+        _nodes.Remove("c");
+        await RoundAsync();
+        Assert.Equal(view, await _registry.DropWitnessAsync(view.Epoch, "lost"));
+
+        FakeNode back = AddVoter("c", store: c.Id.StoreId);
+        back.IsEligible = false;
+        await RoundAsync();
+        MasterView? renewed = await _registry.DropWitnessAsync(view.Epoch, "lost");
+        Assert.Equal(view.Witness! with { Node = back.Id }, renewed!.Witness);
+        Assert.Null((await _registry.DropWitnessAsync(renewed.Epoch, "refused"))!.Witness);
+    }
+
+    private FakeNode AddVoter(string name, long keys = 0, Guid? store = null)
+    {
+        FakeNode node = _nodes.Add(name, keys, store);
+        node.Voters = ThreeVoters;
+        return node;
+    }
+}
