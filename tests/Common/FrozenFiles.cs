@@ -5,7 +5,9 @@ internal static class FrozenFiles
 {
     public const string Release = "0.4";
 
-    /// <summary>The first release. It had an earlier protocol, and its stores have format 9, without a witness.</summary>
+    /// <summary>
+    /// The first release. It had an earlier protocol, and its stores have format 9, without a witness.
+    /// </summary>
     public const string FirstRelease = "0.3";
 
     /// <summary>The first candidate. It had an earlier protocol, and its cluster kept no configuration.</summary>

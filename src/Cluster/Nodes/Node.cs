@@ -368,8 +368,8 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         );
 
     /// <summary>
-    /// Returns changed keys to a gateway. Waits a while for the first change. Returns <see langword="null"/> if this node
-    /// serves no data now.
+    /// Returns changed keys to a gateway. Waits a while for the first change. Returns <see langword="null"/> if this
+    /// node serves no data now.
     /// </summary>
     public ValueTask<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request) =>
         new(

@@ -11,12 +11,15 @@ namespace Diststore.Cluster.Registry;
 /// </summary>
 /// <param name="transport">Knows the members.</param>
 /// <param name="ping">Pings a node without a write. Returns null if it does not reply.</param>
+/// <param name="limit">The longest delay.</param>
 /// <param name="time">The clock.</param>
-internal sealed class LonePrimaryDelay(ITransport transport, Func<string, Task<PingReply?>> ping, TimeProvider time)
+internal sealed class LonePrimaryDelay(
+    ITransport transport,
+    Func<string, Task<PingReply?>> ping,
+    TimeSpan limit,
+    TimeProvider time
+)
 {
-    /// <summary>The longest delay, because a voter's node may never join.</summary>
-    public static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
-
     // After this time without an attempt, the voters had no majority, and the next attempt begins a new delay.
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(10);
 
@@ -34,7 +37,7 @@ internal sealed class LonePrimaryDelay(ITransport transport, Func<string, Task<P
         long now = time.GetTimestamp();
         long first = _attempts is { } earlier && time.GetElapsedTime(earlier.Last) < MaxPause ? earlier.First : now;
         _attempts = (first, now);
-        return time.GetElapsedTime(first) < Limit;
+        return time.GetElapsedTime(first) < limit;
     }
 
     // A node counts only if the detector knows it. Otherwise the view was made without considering it as the witness.

@@ -81,7 +81,12 @@ public sealed class MasterRegistry : IRegistry
         _settings = settings ?? (static () => new RegistrySettings());
         _timeouts = new FailureTimeouts(_settings().ReplyTimeout);
         _limps = new LimpDetector(_log, _settings);
-        _lonePrimary = new LonePrimaryDelay(transport, name => PingAsync(name, write: false), time);
+        _lonePrimary = new LonePrimaryDelay(
+            transport,
+            name => PingAsync(name, write: false),
+            _settings().MaxWaitForVoters,
+            time
+        );
         _startedAt = time.GetTimestamp();
         _reads = new SingleFlight<StoredView>(storage.ReadAsync);
         _rounds = new SingleFlight<MasterView?>(RunRoundAsync);

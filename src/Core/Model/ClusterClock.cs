@@ -24,7 +24,9 @@ internal sealed class ClusterClock(TimeProvider time)
     /// </summary>
     public DateTimeOffset? UpperBound => Now + _anchor?.MaxLag;
 
-    /// <summary>Sets the time at a timestamp. The primary's time may be up to <paramref name="maxLag"/> later.</summary>
+    /// <summary>
+    /// Sets the time at a timestamp. The primary's time may be up to <paramref name="maxLag"/> later.
+    /// </summary>
     public void Set(DateTimeOffset then, long timestamp, TimeSpan maxLag = default) =>
         _anchor = new Anchor(then, timestamp, maxLag);
 

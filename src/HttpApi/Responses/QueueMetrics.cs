@@ -6,8 +6,8 @@ namespace Diststore.HttpApi.Responses;
 
 /// <summary>
 /// Writes the longest queues in the text format of Prometheus
-/// (https://prometheus.io/docs/instrumenting/exposition_formats/). It leaves sorted sets out, because the name of a rate
-/// limiter's sorted set often contains a secret, and the role <c>metrics</c> must not see that.
+/// (https://prometheus.io/docs/instrumenting/exposition_formats/). It leaves sorted sets out, because the name of a
+/// rate limiter's sorted set often contains a secret, and the role <c>metrics</c> must not see that.
 /// </summary>
 internal static class QueueMetrics
 {

@@ -102,8 +102,8 @@ internal static class Channels
             ? SubscriptionKind.ShardChannel
             : SubscriptionKind.Channel;
 
-    // The message is sent only after the commit. Outside of transactions and scripts, the sender then replaces the reply
-    // with the number of clients that have received it.
+    // The message is sent only after the commit. Outside of transactions and scripts, the sender then replaces the
+    // reply with the number of clients that have received it.
     private static void Publish(CommandContext context)
     {
         CommandContext.RequireNoError(CheckMessage(context.Command.Scope?.AllowedPrefix ?? "", context.Arguments));

@@ -44,8 +44,8 @@ internal sealed class BrokerSession(RedisCalls cluster, Guid id, Action reportAl
     }
 
     /// <summary>
-    /// Completes when all messages of the writes so far are delivered and the primary has all counts so far, or when the
-    /// session has ended.
+    /// Completes when all messages of the writes so far are delivered and the primary has all counts so far, or when
+    /// the session has ended.
     /// </summary>
     public Task CatchUpAsync()
     {

@@ -48,7 +48,9 @@ public class ClusterCalls
     /// <summary>Cancelled when the process begins to close its connections.</summary>
     public CancellationToken Stopping { get; }
 
-    /// <summary>True once the process has been stopping for <see cref="WaitTimes.MaxStopTime"/>. All waits end.</summary>
+    /// <summary>
+    /// True once the process has been stopping for <see cref="WaitTimes.MaxStopTime"/>. All waits end.
+    /// </summary>
     public bool HasStopped => StoppingTime >= Times.MaxStopTime;
 
     /// <summary>The time since <see cref="Stopping"/> was cancelled, or zero.</summary>

@@ -66,8 +66,8 @@ public sealed class WriteCalls
     }
 
     /// <summary>
-    /// Sends a request once, and fences it if the answer is lost. Its token comes from <see cref="NewToken"/>. A request
-    /// without a token cannot be fenced.
+    /// Sends a request once, and fences it if the answer is lost. Its token comes from <see cref="NewToken"/>. A
+    /// request without a token cannot be fenced.
     /// </summary>
     public async Task<FencedResult> SendOnceAsync(WriteRequest request, WaitingClients clients)
     {

@@ -12,7 +12,9 @@ using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Calls;
 
-/// <summary>The writes of HTTP clients at a real node. The clock of their waits moves only if a test moves it.</summary>
+/// <summary>
+/// The writes of HTTP clients at a real node. The clock of their waits moves only if a test moves it.
+/// </summary>
 public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
 {
     private readonly TestTime _time = new() { HasSystemTimers = true };

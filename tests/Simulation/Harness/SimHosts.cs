@@ -302,6 +302,12 @@ internal sealed class SimRegistry : SimHost
     /// <summary>The cluster-wide settings as this host knows them; null if they never change.</summary>
     public FakeNodeConfiguration? Configuration { get; init; }
 
+    /// <summary>
+    /// False if the nodes do not stand for the voters. Those run on hosts of their own, so a lone node may go on at
+    /// once.
+    /// </summary>
+    public bool WaitsForVoters { get; init; }
+
     public SimRegistry(
         Pump pump,
         string name,
@@ -349,13 +355,14 @@ internal sealed class SimRegistry : SimHost
     private void Start()
     {
         var clock = new SimClock(Pump, Scheduler, 1, TimeSpan.Zero);
+        RegistrySettings settings = WaitsForVoters ? new() : new() { MaxWaitForVoters = TimeSpan.Zero };
         var registry = new MasterRegistry(
             _storage.For(this, clock),
             new SimTransport(_network, this, [Name]),
             clock,
             new Random(Pump.Random.Next()),
             _logs.CreateLogger<MasterRegistry>(),
-            () => new RegistrySettings(MinInSync: Configuration?.Settings.MinInSync ?? 1)
+            () => settings with { MinInSync = Configuration?.Settings.MinInSync ?? 1 }
         );
         Service = registry;
         Scheduler.Post(() => TickAsync(registry, clock));

@@ -32,11 +32,10 @@ internal sealed class ClockVote(NodeContext context, PrimaryState primary)
         {
             bool doMostAgree = round.HasMajority && round.Latest - round.Earliest < Tolerance;
             DateTimeOffset? time = doMostAgree ? round.Corrected : round.Readings.Max(static one => one.ClusterTime);
-            if (
-                time is not null
-                || round.Readings.Length == round.NodeCount
-                || context.TimeSince(startedAt) >= MaxFirstWait
-            )
+
+            // A round that has lasted through a pause of this process has only its own clock.
+            bool beganLate = context.Time.GetElapsedTime(startedAt, round.Timestamp) >= MaxFirstWait;
+            if (time is not null || round.Readings.Length == round.NodeCount || beganLate)
             {
                 SetTime(round, time ?? round.Earliest);
                 return;

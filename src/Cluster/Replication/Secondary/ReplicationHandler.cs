@@ -163,8 +163,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     // The primary repeats a batch after each timeout. A repeat joins the append that is under way, for a limited time.
-    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its grace period. If that append
-    // has just succeeded, the repeat gets its result too, and does not wait behind other writes to a slow disk.
+    // Otherwise a disk that hangs would collect copies of the batch, and each would renew its grace period. If that
+    // append has just succeeded, the repeat gets its result too, and does not wait behind other writes to a slow disk.
     private Task<AppendResult> AppendAsync(long epoch, Batch batch)
     {
         if (_lastAppend is { } last && last.Epoch == epoch && last.Last == batch.Last && CanJoin(last.Result))

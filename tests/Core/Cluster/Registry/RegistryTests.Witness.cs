@@ -30,7 +30,7 @@ public sealed partial class RegistryTests
         _nodes.Store(AddVoter("a", keys: 1), AddVoter("b", keys: 1), inSync: true);
         await RoundAsync();
         _nodes.Remove("a");
-        await RoundsAsync(_registry, (int)(LonePrimaryDelay.Limit / MasterRegistry.TickPeriod) + 2);
+        await RoundsAsync(_registry, (int)(new RegistrySettings().MaxWaitForVoters / MasterRegistry.TickPeriod) + 2);
 
         Assert.Equal((_nodes["b"].Id, null), (_nodes.View!.Primary, _nodes.View.Partner));
     }

@@ -6,7 +6,9 @@ using Diststore.Core.Model.Writes;
 
 namespace Diststore.Cluster.Replication.Primary.Cleanup;
 
-/// <summary>Replaces the entries that have expired by the cluster's time with tombstones. Node scheduler only.</summary>
+/// <summary>
+/// Replaces the entries that have expired by the cluster's time with tombstones. Node scheduler only.
+/// </summary>
 internal sealed class ExpirySweep(NodeContext context, PrimaryState primary, WriteScheduler writeScheduler)
 {
     /// <summary>The pause after a search that has found no more work.</summary>
