@@ -119,7 +119,7 @@ internal sealed partial class SimCluster
                     new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs)
                     {
                         Configuration = options.ChangesSettings ? new(_settings) : null,
-                        WaitsForVoters = options.SmallVoters.Count > 0,
+                        WaitsForVoters = options.SmallVoters.Count > 0 || options.LosesDisksOften,
                     }
             ),
         ];

@@ -17,6 +17,8 @@ internal sealed partial class SimFaults(
     // A run loses either disks or the registry's view. The cluster may not recover from both at once.
     private readonly bool _losesDisks = pump.Random.Next(2) == 0 || options.LosesDisksOften;
 
+    private readonly HashSet<Guid> _destroyed = []; // the ids of stores
+
     private TimeSpan _until;
     private TimeSpan _quietUntil;
 
@@ -268,8 +270,17 @@ internal sealed partial class SimFaults(
     // Destroys a disk at any moment, unless the cluster has told its operator that the data is only there.
     private void LoseDisk(SimNode node)
     {
-        if (_lost is null && node.IsUp && storage.View is { } view && !IsOnlyOn(node.Drive, view))
+        // A witness that was chosen just after the loss of its disk would make this loss a second one.
+        bool isWitnessDestroyed = storage.View?.Witness is { } witness && _destroyed.Contains(witness.Node.StoreId);
+        if (
+            _lost is null
+            && !isWitnessDestroyed
+            && node.IsUp
+            && storage.View is { } view
+            && !IsOnlyOn(node.Drive, view)
+        )
         {
+            _destroyed.Add(node.Drive.Content.Id);
             _lost = (node, node.Drive);
             cluster.Kill(node, TimeSpan.FromMilliseconds(pump.Pick([100, 700, 4000])));
             node.LoseDisk();
