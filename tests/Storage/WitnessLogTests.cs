@@ -46,7 +46,10 @@ public abstract class WitnessLogContract
 
         Assert.False(first.IsComplete);
         Assert.InRange(first.Batches.Length, 1, 11);
-        Assert.Equal(Enumerable.Range(1, 30), (await ReadAllAsync()).Select(static entry => (int)entry.Version.Sequence));
+        Assert.Equal(
+            Enumerable.Range(1, 30),
+            (await ReadAllAsync()).Select(static entry => (int)entry.Version.Sequence)
+        );
     }
 
     [Fact]
