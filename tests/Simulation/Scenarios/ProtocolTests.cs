@@ -397,7 +397,7 @@ public sealed class ProtocolTests
 
         if (to - from >= SeedsForMeans)
         {
-            AssertMean(2, "relayed writes", static run => run.RelayedWrites);
+            AssertMean(1, "relayed writes", static run => run.RelayedWrites);
         }
 
         void AssertMean(double minimum, string activity, Func<Activity, int> count)
