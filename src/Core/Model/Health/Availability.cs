@@ -89,12 +89,7 @@ public sealed record Availability(
         string[] inSync = FindInSync(observation);
         string? reason = refusal == WriteRefusal.None ? null : RefusalText.Of(refusal, observation);
         string? noFailoverReason = FindNoFailoverReason(observation, refusal, inSync);
-        int writeDisks = 0;
-        if (refusal == WriteRefusal.None && observation.View is { } view)
-        {
-            writeDisks = view.Partner is null ? 1 : 2;
-        }
-
+        int writeDisks = refusal == WriteRefusal.None && observation.View is { } view ? view.WriteDisks : 0;
         return new Availability(
             refusal,
             reason,

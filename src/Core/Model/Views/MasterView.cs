@@ -76,6 +76,9 @@ public sealed record MasterView(
         }
     }
 
+    /// <summary>The number of disks that have each write before it is acknowledged.</summary>
+    internal int WriteDisks => Partner is null ? 1 : 2;
+
     /// <summary>The masters that hold every acknowledged write, the primary first.</summary>
     public IEnumerable<MasterId> InSyncSet
     {

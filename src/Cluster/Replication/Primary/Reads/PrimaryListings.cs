@@ -85,7 +85,7 @@ internal sealed class PrimaryListings(
             state.LiveBytes,
             context.ClusterSettings.DataMaxBytes,
             eviction.EvictedKeys,
-            primary.View.Partner is null ? 1 : 2,
+            primary.View.WriteDisks,
             [.. context.ClusterSettings.EvictableDatabases],
             evaluator.EventFlags,
             evaluator.ExpiredKeys,
