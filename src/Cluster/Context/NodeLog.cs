@@ -141,6 +141,13 @@ internal static partial class NodeLog
     public static partial void UnknownEntryRefused(this ILogger log, string primary, string unknown);
 
     [LoggerMessage(
+        28,
+        LogLevel.Error,
+        "This node has stopped copying the data, because its disk is full. Free space, or set Masters:Eligible=false"
+    )]
+    public static partial void NoRoomToSync(this ILogger log);
+
+    [LoggerMessage(
         30,
         LogLevel.Warning,
         "No intact master is left: repairing the store that is quarantined in {Folder}, with what {Nodes} have"

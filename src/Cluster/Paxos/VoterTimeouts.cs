@@ -18,6 +18,6 @@ public sealed record VoterTimeouts(TimeSpan ReplyTimeout)
     /// <summary>The time after which a proposer stops repeating a failed round, and a client a failed read.</summary>
     public TimeSpan Retries => 3 * Call;
 
-    /// <summary>The timeout of a client's call to a voter. It includes the proposer's last round.</summary>
+    /// <summary>The timeout of a client's call to a voter. The client then sends its change again.</summary>
     public TimeSpan Attempt => Retries + Vote;
 }

@@ -198,7 +198,7 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task A_full_disk_of_the_witness_ends_in_an_event_and_harms_nothing_else(bool isFilledByOtherFile)
     {
         _smallDisk = SmallDisk.Mount("64m");
-        string[] small = [$"Data:Path={_smallDisk.Path}/data", "Masters:Eligible=false"]; // the data would not fit
+        string[] small = [$"Data:Path={_smallDisk.Path}/data"]; // as the learner, it then has no room for the data
         await StartAsync(new ClusterShape { Nodes = 3, SettingsOf = name => name == "node-03" ? small : [] });
         (SiloProcess former, SiloProcess primary, SiloProcess witness) = await BeginRestartAsync(NodeRole.Secondary);
         Assert.Equal("node-03", witness.Name);
@@ -212,6 +212,7 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         await primary.Http.WaitForEventAsync($"{witness.Name} cannot keep the log of a witness");
         await primary.Http.WaitForEventAsync(Dropped);
         await _load.WaitForProgressAsync();
+        await witness.WaitForLogAsync("has stopped copying the data");
         await _load.CheckAsync(witness);
 
         former.Start();

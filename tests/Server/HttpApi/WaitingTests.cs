@@ -72,11 +72,24 @@ public sealed class WaitingTests : IAsyncLifetime, IDisposable
     {
         _store.WriteRefusal = SlowStore.NoMaster with { Outcome = WriteOutcome.Busy };
         Task<HttpResponseMessage> adding = SendAsync(HttpMethod.Post, "k?add=1", content: null, header);
-        await Eventually.TrueAsync(() => _requests.Count >= 3 || adding.IsCompleted);
-        _time.Advance(RedisTestServer.Times.FailoverTimeout);
+        await ProbesAsync();
+
+        // In one step, the whole timeout would pass between two answers of the primary.
+        for (int half = 0; half < 2; half++)
+        {
+            _time.Advance(RedisTestServer.Times.FailoverTimeout / 2);
+            await ProbesAsync();
+        }
+
         _store.WriteRefusal = null;
 
         Assert.Equal("2", await (await adding).Content.ReadAsStringAsync());
+
+        Task ProbesAsync()
+        {
+            int before = _requests.Count;
+            return Eventually.TrueAsync(() => _requests.Count >= before + 3 || adding.IsCompleted);
+        }
     }
 
     [Theory]

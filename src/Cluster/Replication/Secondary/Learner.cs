@@ -21,8 +21,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
-    // An unknown entry can stay until this node is upgraded, and each attempt makes the primary read its page again.
-    private static readonly TimeSpan UnknownEntryPause = TimeSpan.FromSeconds(1);
+    // An unknown entry or a full disk can stay for long, and each attempt makes the primary read its page again.
+    private static readonly TimeSpan LongPause = TimeSpan.FromSeconds(1);
 
     // Keeps a sync that starts again and again from filling the text log. Each start counts as a failure until the
     // stream begins.
@@ -186,6 +186,14 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return null;
             }
 
+            // Otherwise the store would fail, and the node would restart again and again. The registry replaces a
+            // learner that stalls.
+            if (context.Store.RecentSpace == DiskSpace.Full)
+            {
+                await PauseForDiskAsync();
+                return null;
+            }
+
             SyncCursor? cursor = context.State.Cursor;
             if (page.HasMore)
             {
@@ -297,7 +305,20 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Events.UnknownEntryRefused(view.Primary.Name, unknown);
         }
 
-        await context.Delay(UnknownEntryPause);
+        await context.Delay(LongPause);
+    }
+
+    private async Task PauseForDiskAsync()
+    {
+        if (_syncStarts.OnFailure(nameof(DiskSpace.Full)))
+        {
+            context.Log.NoRoomToSync();
+        }
+
+        while (ShouldContinue && context.Store.RecentSpace == DiskSpace.Full)
+        {
+            await context.Delay(LongPause);
+        }
     }
 
     // Asks the primary to stream new batches, which ReplicationHandler receives. Then waits until the primary ends the
