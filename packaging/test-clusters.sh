@@ -220,13 +220,12 @@ test_killed_join() {
     kill_join_at_rename last "$count" "$file"
     hides_secrets last
   done
-  kill_join_after last '*.partial --probe'
+  kill_join_after last '*.partial --where'
   on last service diststored start >>"$work/last.log" # as at a boot
   [[ -z $(running_in last) ]] || fail "a node has started before its settings were complete"
   kill_join_at_rename last $((count + 1)) diststore.json
   kill_join_after last 'update-rc.d diststored enable'
   kill_join_after last 'service diststored start*'
-  kill_join_after last '*diststore.json --probe'
   kill_join_after last '*--voters show*'
   [[ $(voters_at first) == 1 ]] || fail "the voters were complete before the last step"
   kill_join_after last '*--voters add*'

@@ -29,7 +29,7 @@ hides_secrets() {
   find "$work"/upper/*/etc/diststore/secrets \( -name 'cluster-key*' -o -name 'admin-token*' \) -exec cat {} + >>"$work/secrets"
   # The second line of a private key has its last secret bytes.
   find "$work"/upper/*/etc/diststore/secrets -name '*.pem*' -exec sed -n '/BEGIN PRIVATE KEY/{n;n;p}' {} + >>"$work/secrets"
-  grep -q -- '"--probe"' "$work/programs" || fail "the programs that diststore starts are not recorded"
+  grep -q -- '"--where"' "$work/programs" || fail "the programs that diststore starts are not recorded"
   found=$(grep -rlF -f "$work/secrets" "$work/programs" "$work"/*.log "$work"/upper/*/var/log || true)
   [[ -z $found ]] || fail "a secret is in $found"
   for name; do

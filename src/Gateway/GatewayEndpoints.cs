@@ -1,11 +1,13 @@
 using System.Net;
 using Diststore.Core.Concurrency;
 using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Gateway;
 
 /// <summary>Resolves the host names of the setting <c>Cluster:Join</c>. Thread-safe.</summary>
-internal sealed class GatewayEndpoints(IReadOnlyList<GatewayEndpoint> endpoints, NameCache names, TimeProvider time)
+internal sealed class GatewayEndpoints(IReadOnlyList<HostAndPort> endpoints, NameCache names, TimeProvider time)
 {
     public const int MaxNames = 100;
 
@@ -19,10 +21,11 @@ internal sealed class GatewayEndpoints(IReadOnlyList<GatewayEndpoint> endpoints,
     /// Parses a list such as <c>host,host:port</c>. Returns null if an item is invalid, or if there are more than
     /// <see cref="MaxNames"/> items.
     /// </summary>
-    public static IReadOnlyList<GatewayEndpoint>? TryParse(string text)
+    public static IReadOnlyList<HostAndPort>? TryParse(string text)
     {
         string[] texts = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        GatewayEndpoint[] endpoints = [.. texts.Select(GatewayEndpoint.TryParse).OfType<GatewayEndpoint>()];
+        int port = new SiloPortOptions().GatewayPort;
+        HostAndPort[] endpoints = [.. texts.Select(entry => HostAndPort.TryParse(entry, port)).OfType<HostAndPort>()];
         bool areAllValid = endpoints.Length == texts.Length;
         return areAllValid && endpoints.Length <= MaxNames ? endpoints : null;
     }
@@ -35,7 +38,7 @@ internal sealed class GatewayEndpoints(IReadOnlyList<GatewayEndpoint> endpoints,
     {
         await Task.WhenAll(endpoints.Select((endpoint, index) => LookUpAsync(endpoint.Host, index)));
         var resolved = new List<string>();
-        foreach ((int index, GatewayEndpoint endpoint) in endpoints.Index())
+        foreach ((int index, HostAndPort endpoint) in endpoints.Index())
         {
             foreach (IPAddress address in _addresses[index] ?? [])
             {
@@ -46,7 +49,7 @@ internal sealed class GatewayEndpoints(IReadOnlyList<GatewayEndpoint> endpoints,
         return [.. resolved];
     }
 
-    private string Describe(GatewayEndpoint endpoint, int index)
+    private string Describe(HostAndPort endpoint, int index)
     {
         if (names.ProblemOf(endpoint.Host) is { } problem)
         {

@@ -6,7 +6,6 @@ using System.Runtime.InteropServices;
 using Diststore.Gateway;
 using Diststore.Gateway.Settings;
 using Diststore.Server.Connections;
-using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 
@@ -29,13 +28,6 @@ try
     if (arguments.GetValue(command.WhereOption))
     {
         Console.WriteLine(settings.NameAndUrl);
-        return 0;
-    }
-
-    if (arguments.GetValue(command.ProbeOption))
-    {
-        IEnumerable<string> nodes = settings.Gateways.Select(static node => node.ToString());
-        Console.WriteLine(await settings.ProbeAsync(ClusterPort.Gateway, settings.Identity, nodes));
         return 0;
     }
 

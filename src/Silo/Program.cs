@@ -3,7 +3,6 @@ using System.CommandLine.Invocation;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using Diststore.Server.Connections;
-using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Silo;
@@ -35,11 +34,6 @@ try
     {
         // --where only prints the node's name and URL, for scripts.
         Console.WriteLine(options.Nodes[0].NameAndUrl);
-    }
-    else if (arguments.GetValue(command.ProbeOption))
-    {
-        SiloSettings node = options.Nodes[0];
-        Console.WriteLine(await node.ProbeAsync(ClusterPort.Voter, node.Identity, node.Voter.JoinAddresses));
     }
     else if (options.Offline is { } request)
     {

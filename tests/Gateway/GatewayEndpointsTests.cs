@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Settings.Values;
 using Diststore.Tests.Common;
 
 namespace Diststore.Gateway.Tests;
@@ -51,7 +52,7 @@ public sealed class GatewayEndpointsTests
 
     private GatewayEndpoints Create(params string[] endpoints) =>
         new(
-            [.. endpoints.Select(static text => GatewayEndpoint.TryParse(text)!)],
+            [.. endpoints.Select(static text => HostAndPort.TryParse(text, 30000)!)],
             new NameCache(
                 name =>
                     _names.TryGetValue(name, out string[]? addresses)

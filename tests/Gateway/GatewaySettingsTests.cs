@@ -17,8 +17,7 @@ public sealed class GatewaySettingsTests
             "Cluster:Join=127.0.0.1:30000, localhost:30001,[::1]:30002",
             "Cluster:Id=x",
             "Limits:MaxValueBytes=1 KiB",
-            "Security:Tokens=a,b",
-            "Security:Tokens:0=c"
+            "Security:Tokens=a,b,c"
         );
         Assert.Equal(IPAddress.Parse("127.1.2.3"), settings.Address);
         Assert.Equal(81, settings.Http.Port);

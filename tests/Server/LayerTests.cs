@@ -45,7 +45,7 @@ public sealed partial class LayerTests
         ["Silo"] = ["Cluster", "Storage", "Contracts", "Grains", "HttpApi", "RedisApi"],
         ["Gateway"] = ["Cluster", "Contracts", "HttpApi", "RedisApi"],
         ["Client"] = [],
-        ["Cli"] = ["Client"],
+        ["Cli"] = ["Client", "Server", "Storage"],
     };
 
     private static readonly string[] NotInCore =
@@ -60,7 +60,7 @@ public sealed partial class LayerTests
 
     private static readonly string[][] CoreLayers =
     [
-        ["Model", "Concurrency"],
+        ["Model", "Concurrency", "Formats"],
         ["Storage"],
     ];
 

@@ -128,8 +128,8 @@ public sealed class SettingsTests
     [InlineData("--source", "a", "--nodes", "2")]
     [InlineData("--empty", "--nodes", "2")]
     [InlineData("--restore", "f", "--empty")]
-    [InlineData("--restore", "f", "--verify", "g")]
-    [InlineData("--verify", "f", "--dry-run")]
+    [InlineData("--restore", "f", "--forget", "g")]
+    [InlineData("--forget", "f", "--dry-run")]
     [InlineData("--dry-run")]
     public void Options_that_cannot_be_combined_are_refused(params string[] arguments) =>
         Assert.Contains(
@@ -147,12 +147,8 @@ public sealed class SettingsTests
     }
 
     [Fact]
-    public void Verifying_a_backup_ignores_the_settings()
+    public void An_operation_gets_its_argument()
     {
-        Assert.Equal(
-            new OfflineRequest(OfflineAction.Verify, "f"),
-            Startup.Read(["--verify", "f", "--nodes", "x"]).Offline
-        );
         Assert.Equal(
             new OfflineRequest(OfflineAction.Restore, "f", IsDryRun: true),
             Startup.Read(["--dry-run", "--restore=f"]).Offline
@@ -239,10 +235,6 @@ public sealed class SettingsTests
     [InlineData("Nodes:Port", "1", "There is no setting")]
     [InlineData("Http", "1", "There is no setting")]
     [InlineData("Url", "1", "There is no setting")]
-    [InlineData("Http:Port:Number", "1", "There is no setting")]
-    [InlineData("Http:AllowedHosts:x", "a", "There is no setting")]
-    [InlineData("Limits:MaxValueBytes:Bytes", "1", "There is no setting")]
-    [InlineData("Data:Path:0", "a", "There is no setting")]
     public void An_invalid_value_is_refused_with_the_name_of_its_setting(string name, string value, string words)
     {
         string message = Assert.Throws<ConfigurationException>(() => Read((name, value))).Message;
@@ -252,9 +244,12 @@ public sealed class SettingsTests
     }
 
     [Theory]
+    [InlineData("Http:Port")]
+    [InlineData("Http:AllowedHosts")]
+    [InlineData("Limits:MaxValueBytes")]
     [InlineData("Security:Tokens")]
     [InlineData("security:ClusterKey")]
-    public void A_name_below_a_secret_setting_is_refused_and_not_shown(string setting)
+    public void A_name_below_a_setting_is_refused_and_not_shown(string setting)
     {
         string message = Assert.Throws<ConfigurationException>(() => Read(($"{setting}:hunter2", "a"))).Message;
         Assert.Equal($"Diststore:{setting} is invalid. It has no settings below it.", message);
@@ -402,6 +397,8 @@ public sealed class SettingsTests
     [InlineData("--Distore:Http:Port", "1")]
     [InlineData("--Diststore")]
     [InlineData("--Diststore:Http:Port")]
+    [InlineData("--Diststore:Data:Path:0=a")]
+    [InlineData("--Diststore:Security:Tokens=a", "--Diststore:Security:Tokens:0=b")]
     [InlineData("--empty", "false")]
     [InlineData("--empty", "--dry-run=false")]
     [InlineData("--nodes", "2", "--Diststore:Node:Name=a")]

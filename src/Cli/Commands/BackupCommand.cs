@@ -5,6 +5,7 @@ using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
+using Diststore.Storage;
 using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Commands;
@@ -88,10 +89,7 @@ internal sealed class BackupCommand : ClusterCommand
                 throw new UsageException("--verify cannot be combined with --keep or --overwrite");
             }
 
-            BackupReport content = await new Daemon(Terminal).VerifyAsync(path, cancellationToken);
-            bool isJson = OutputOf(parsed) == OutputKind.Json;
-            await Terminal.Text.WriteLineAsync(isJson ? content.Json : $"{path} is {content.Description}.");
-            return ExitCode.Success;
+            return await VerifyAsync(path, parsed, cancellationToken);
         }
 
         if (isFolder)
@@ -124,6 +122,32 @@ internal sealed class BackupCommand : ClusterCommand
 
             // On standard output, a summary would become a part of the backup.
             return isOutput ? ExitCode.Success : await PrintAsync(parsed, new BackupOutput(path, bytes, Deleted: []));
+        }
+    }
+
+    private async Task<int> VerifyAsync(string path, ParseResult parsed, CancellationToken cancellationToken)
+    {
+        await using Stream file = await FileNames.OpenInputAsync(Terminal, path, "the backup", cancellationToken);
+        try
+        {
+            var (cluster, applied, entries, bytes, madeAt) = await Task.Run(
+                    () => RocksStore.Verify(file),
+                    cancellationToken
+                )
+                .WaitAsync(cancellationToken);
+            return await PrintAsync(
+                parsed,
+                new VerifyOutput(cluster, entries, bytes, applied.Sequence, applied.Epoch, madeAt),
+                $"{path} is a backup of the cluster {cluster}, made {madeAt.UtcDateTime:s}Z: "
+                    + $"{entries:N0} entries up to {applied}, {Bytes.Text(bytes)}."
+            );
+        }
+        catch (InvalidDataException exception)
+        {
+            throw new CommandFailedException(
+                ExitCode.Negative,
+                $"{path} is not a complete backup: {exception.Message}"
+            );
         }
     }
 

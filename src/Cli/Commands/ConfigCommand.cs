@@ -1,15 +1,13 @@
 using System.CommandLine;
-using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
+using Diststore.Server.Settings.Cluster;
 
 namespace Diststore.Cli.Commands;
 
 /// <summary>Shows and changes the cluster-wide settings, and applies or exports the whole configuration.</summary>
 internal sealed class ConfigCommand : ConfigurationCommand
 {
-    private const int MaxFileBytes = 200 * 1024;
-
     private readonly Argument<string[]> _request = new("request")
     {
         Description =
@@ -55,7 +53,13 @@ internal sealed class ConfigCommand : ConfigurationCommand
                 request = new ConfigurationRequest(Set: new NewValueBody(name, value));
                 break;
             case ["apply", var file]:
-                string text = await ReadFileAsync(file, cancellationToken);
+                string text = await FileNames.ReadTextAsync(
+                    Terminal,
+                    file,
+                    "the file",
+                    ConfigurationText.MaxBytes,
+                    cancellationToken
+                );
                 request = new ConfigurationRequest(Apply: text, Keep: Shared.FolderOf(parsed).AdminTokenId);
                 break;
             default:
@@ -70,23 +74,6 @@ internal sealed class ConfigCommand : ConfigurationCommand
         ConfigurationChangeResponse result = await ChangeAsync(parsed, request, cancellationToken);
         await PrintAsync(parsed, result, string.Join('\n', result.Changes.DefaultIfEmpty("nothing has changed")));
         return ReportUnconfirmed(result);
-    }
-
-    private async Task<string> ReadFileAsync(string file, CancellationToken cancellationToken)
-    {
-        byte[] content = await FileNames.ReadInputAsync(
-            Terminal,
-            file,
-            "the file",
-            MaxFileBytes + 1,
-            cancellationToken
-        );
-        if (content.Length > MaxFileBytes)
-        {
-            throw new UsageException($"the file has more than {MaxFileBytes} bytes");
-        }
-
-        return Encoding.UTF8.GetString(content);
     }
 
     private async Task<int> ShowAsync(ParseResult parsed, SettingBody[] settings)

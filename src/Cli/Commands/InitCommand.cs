@@ -1,6 +1,8 @@
 using System.CommandLine;
+using System.Net;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Cli.Commands;
 
@@ -61,7 +63,7 @@ internal sealed class InitCommand : SetupCommand
             await new MachineSetup(Terminal, folder).RenewCertificateAsync(settings);
         }
 
-        if (settings.HasCertificate && settings.Has("Security:PlainClients", "Loopback"))
+        if (settings.HasCertificate && settings.Security.PlainClients == PlainClients.Loopback)
         {
             await ExplainAccessAsync(folder, settings);
         }
@@ -88,24 +90,24 @@ internal sealed class InitCommand : SetupCommand
 
     private async Task ExplainAccessAsync(SettingsFolder folder, ServerSettings settings)
     {
-        bool isLocal = ServerSettings.IsLoopback(settings.Address);
-        string machine = isLocal ? settings.Name : settings.Address;
-        string loopback = isLocal ? settings.Address : ServerSettings.Loopback;
-        int port = settings.HttpPort;
+        bool isLocal = IPAddress.IsLoopback(settings.Address);
+        string machine = isLocal ? settings.Node.Name : settings.Node.Address;
+        string loopback = isLocal ? settings.Node.Address : ServerSettings.Loopback;
+        int port = settings.Http.Port;
         await Terminal.Error.WriteLineAsync(
             $"""
             To see the dashboard at http://127.0.0.1:{port}/ui/ on your own computer, run there:
               ssh -L {port}:{loopback}:{port} {machine}
             """
         );
-        int redisPort = settings.PortOf("Redis:Port");
+        int redisPort = settings.Redis.Port;
         if (redisPort != 0)
         {
             string caFile = SettingsFolder.Quote(folder.CaPath);
             await Terminal.Error.WriteLineAsync(
                 $"""
                 Programs on other machines need a gateway on their machine, or TLS:
-                  redis-cli --tls --cacert {caFile} -h {settings.Address} -p {redisPort} --askpass
+                  redis-cli --tls --cacert {caFile} -h {settings.Node.Address} -p {redisPort} --askpass
                 """
             );
         }
@@ -147,7 +149,7 @@ internal sealed class InitCommand : SetupCommand
         string[] listed = addresses.Length > 0 ? addresses : [ServerSettings.Loopback];
         JoinFile file = JoinFile.ForNewCluster(listed, Machine.UsesTls(parsed));
         ServerSettings settings = Machine.NewSettings(parsed, file, folder);
-        RequireListed(settings.Address, file.Join);
+        RequireListed(settings.Node.Address, file.Join);
         await new MachineSetup(Terminal, folder).CreateAsync(settings, file, cancellationToken);
         return settings;
     }
@@ -177,7 +179,8 @@ internal sealed class InitCommand : SetupCommand
         }
 
         ServerSettings settings = existing.With("Cluster:Join", string.Join(',', addresses));
-        bool leavesLoopback = existing.Address == ServerSettings.Loopback && !addresses.Contains(existing.Address);
+        bool leavesLoopback =
+            existing.Node.Address == ServerSettings.Loopback && !addresses.Contains(existing.Node.Address);
         if (leavesLoopback)
         {
             string address = Machine.NodeAddress(parsed, addresses);
@@ -186,10 +189,10 @@ internal sealed class InitCommand : SetupCommand
                 .With("Node:ListenOnLoopback", ServerSettings.IsLoopback(address) ? "false" : "true");
 
             // The ports on 127.0.0.1 are those of the running node.
-            LocalNetwork.RequireFreePorts(settings, includesLoopback: false);
+            LocalNetwork.RequireFreePorts(settings, skipped: IPAddress.Loopback);
         }
 
-        RequireListed(settings.Address, addresses);
+        RequireListed(settings.Node.Address, addresses);
         Machine.RequireUnchanged(parsed, settings);
         await new MachineSetup(Terminal, folder).ReplaceAsync(existing, settings, cancellationToken);
         await Terminal.Error.WriteLineAsync(

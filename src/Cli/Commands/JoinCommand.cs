@@ -92,10 +92,10 @@ internal sealed class JoinCommand : SetupCommand
     // Otherwise a forgotten --gateway would give a web server all data and all secrets.
     private static void RequireIntendedRole(ServerSettings settings, bool isFullNodeAllowed)
     {
-        if (settings.Role == MachineRole.Node && !settings.Join.Contains(settings.Address) && !isFullNodeAllowed)
+        if (settings.Role == MachineRole.Node && !settings.Join.Contains(settings.Node.Address) && !isFullNodeAllowed)
         {
             throw new UsageException(
-                $"{settings.Address} is not among the listed addresses, but this file would make it a possible master, "
+                $"{settings.Node.Address} is not among the listed addresses, but this file would make it a possible master, "
                     + "with the cluster key and the admin token. Nothing was changed. For a machine that runs your "
                     + "programs, use 'diststore join-file --gateway'. For a further node, add --full-node to join"
             );
@@ -113,7 +113,7 @@ internal sealed class JoinCommand : SetupCommand
         if (settings.IsOnlyListedNode)
         {
             throw new UsageException(
-                $"the join file lists only this machine, {settings.Address}, so it would begin a second cluster. "
+                $"the join file lists only this machine, {settings.Node.Address}, so it would begin a second cluster. "
                     + "Nothing was changed. Get a new join file from a node that runs, "
                     + "or begin a new cluster with 'diststore init'"
             );

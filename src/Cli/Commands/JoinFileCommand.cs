@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
-using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
+using Diststore.Server.Connections.Cluster;
 
 namespace Diststore.Cli.Commands;
 
@@ -65,10 +65,7 @@ internal sealed class JoinFileCommand : CliCommand
         JoinFile file = ofNode with
         {
             Role = role,
-            ClusterKey =
-                role == MachineRole.Gateway
-                    ? await DeriveGatewayKeyAsync(ofNode, cancellationToken)
-                    : ofNode.ClusterKey,
+            ClusterKey = role == MachineRole.Gateway ? DeriveGatewayKey(ofNode) : ofNode.ClusterKey,
             AdminToken = role == MachineRole.Node ? ofNode.AdminToken : null,
         };
         if (role != MachineRole.Node && file.Authority is { } authority)
@@ -84,14 +81,16 @@ internal sealed class JoinFileCommand : CliCommand
     {
         ServerSettings settings = folder.ReadSettingsOfNode();
         RequireCarriable(settings);
-        await new Daemon(Terminal).ValidateAsync(settings.Path, cancellationToken);
+        await new MachineSetup(Terminal, folder).ValidateAsync(settings, settings.Path, cancellationToken);
         return new JoinFile(
             MachineRole.Node,
             settings.Join,
-            SettingsFolder.ReadText(folder.KeyPath).Trim(),
+            settings.ReadClusterKey()!,
             SharedOptions.ReadSecret(folder.AdminTokenPath),
-            settings.PortOf("Redis:Port", JoinFile.DefaultRedisPort),
-            settings.PortOf("Redis:LocalCachePort", JoinFile.DefaultRedisLocalCachePort)
+            settings["Redis:Port"] is null ? JoinFile.DefaultRedisPort : settings.Redis.Port,
+            settings["Redis:LocalCachePort"] is null
+                ? JoinFile.DefaultRedisLocalCachePort
+                : settings.Redis.LocalCachePort
         )
         {
             Authority = folder.ReadAuthority(),
@@ -99,14 +98,10 @@ internal sealed class JoinFileCommand : CliCommand
         };
     }
 
-    private Task<string> DeriveGatewayKeyAsync(JoinFile ofNode, CancellationToken cancellationToken)
-    {
-        var program = new ExternalProgram(Terminal, Daemon.ProgramName)
-        {
-            Configure = start => start.Environment["Diststore__Security__ClusterKey"] = ofNode.ClusterKey,
-        };
-        return program.RunAsync(["--gateway-key", GatewayKeyName], cancellationToken);
-    }
+    private static string DeriveGatewayKey(JoinFile ofNode) =>
+        ClusterKey.TryParse(ofNode.ClusterKey, out IReadOnlyList<string> keys)
+            ? ClusterKey.GatewayKey(keys, GatewayKeyName)
+            : throw new UsageException($"a cluster key takes {ClusterKey.Format}");
 
     // Throws if a machine could not join with what the file carries.
     private static void RequireCarriable(ServerSettings settings)
@@ -127,8 +122,9 @@ internal sealed class JoinFileCommand : CliCommand
             );
         }
 
-        settings.Require("Cluster:Id", "diststore", isDefault: true);
-        settings.Require("Cluster:Port", $"{ServerSettings.VoterPort}", isDefault: true);
-        settings.Require("Silo:GatewayPort", $"{ServerSettings.GatewayPort}", isDefault: true);
+        var defaults = new ServerSettings(settings.Path, isGateway: false, "{}");
+        settings.Require("Cluster:Id", settings.Cluster.Id, defaults.Cluster.Id);
+        settings.Require("Cluster:Port", settings.Cluster.Port, defaults.Cluster.Port);
+        settings.Require("Silo:GatewayPort", settings.Silo.GatewayPort, defaults.Silo.GatewayPort);
     }
 }

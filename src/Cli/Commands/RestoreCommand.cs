@@ -4,6 +4,7 @@ using Diststore.Cli.Operating;
 using Diststore.Cli.Redis;
 using Diststore.Cli.Setup;
 using Diststore.Client;
+using Diststore.Server.Hosting;
 
 namespace Diststore.Cli.Commands;
 
@@ -141,7 +142,7 @@ internal sealed class RestoreCommand : CliCommand
         }
 
         Terminal.Report($"reading {file} for {redis.Name}");
-        string cluster = parsed.GetValue(_fromCluster) ?? settings?.Text["Cluster:Id"] ?? "diststore";
+        string cluster = parsed.GetValue(_fromCluster) ?? (settings?.Cluster ?? new()).Id;
         NodeAddresses started = await node.StartAsync(file, cluster, cancellationToken);
         var options = new DiststoreClientOptions { Addresses = { new Uri(started.Url) }, Token = node.Token };
         using var backupHttp = new DiststoreClient(options);
@@ -205,7 +206,7 @@ internal sealed class RestoreCommand : CliCommand
             return isKnown ? named with { Password = named.Password ?? http.Token } : named;
         }
 
-        int port = settings?.PortOf("Redis:Port") ?? 0;
+        int port = settings?.Redis.Port ?? 0;
         if (port == 0 || !Shared.AddressesOf(parsed).AreFromSettings)
         {
             throw new UsageException(
@@ -214,7 +215,7 @@ internal sealed class RestoreCommand : CliCommand
             );
         }
 
-        return new RedisAddress(settings!.ClientAddress, port, settings.HasCertificate, User: null, http.Token);
+        return new RedisAddress(settings!.RedisHost, port, settings.HasCertificate, User: null, http.Token);
     }
 
     private string[] OperationArguments(ParseResult parsed)

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
+using Diststore.Server.Hosting;
 
 namespace Diststore.Cli.Commands;
 
@@ -64,7 +65,7 @@ internal sealed class VotersCommand : CliCommand
             );
         }
 
-        ListedVoter[] voters = CliJson.Parse<VoterList>(output).Voters;
+        ListedVoter[] voters = Daemon.ParseVoters(output);
         bool isJson = OutputOf(parsed) == OutputKind.Json;
         await Terminal.Text.WriteLineAsync(isJson ? output : string.Join('\n', voters.Select(Line)));
 

@@ -1,13 +1,12 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
 using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>The JSON that commands print, and that they read from the server program <c>diststored</c>.</summary>
+/// <summary>The JSON that commands print.</summary>
 [JsonSerializable(typeof(BackupOutput))]
 [JsonSerializable(typeof(CheckOutput))]
 [JsonSerializable(typeof(ClusterEvent))]
@@ -23,13 +22,11 @@ namespace Diststore.Cli.Invocation;
 [JsonSerializable(typeof(JoinFileVersion))]
 [JsonSerializable(typeof(KeyCount))]
 [JsonSerializable(typeof(NewTokenOutput))]
-[JsonSerializable(typeof(NodeAddresses))]
 [JsonSerializable(typeof(RedisImportOutput))]
 [JsonSerializable(typeof(RestoreOutput))]
 [JsonSerializable(typeof(SettingBody))]
 [JsonSerializable(typeof(TokenBody))]
-[JsonSerializable(typeof(VerifiedBackup))]
-[JsonSerializable(typeof(VoterList))]
+[JsonSerializable(typeof(VerifyOutput))]
 [JsonSerializable(typeof(WriteOutput))]
 internal sealed partial class CliJson : JsonSerializerContext
 {
@@ -48,7 +45,7 @@ internal sealed partial class CliJson : JsonSerializerContext
     /// <summary>Returns a value as a line without its line feed.</summary>
     public static string Line(object value) => JsonSerializer.Serialize(value, value.GetType(), Readable);
 
-    /// <summary>Parses a line that <c>diststored</c> or another command has printed.</summary>
+    /// <summary>Parses a line that another command has printed.</summary>
     /// <exception cref="JsonException">The line does not match the type.</exception>
     public static T Parse<T>(string line) =>
         (T)(JsonSerializer.Deserialize(line, typeof(T), Readable) ?? throw new JsonException());

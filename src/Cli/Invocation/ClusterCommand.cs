@@ -40,6 +40,7 @@ internal abstract class ClusterCommand(string name, string description, SharedOp
     /// </summary>
     protected async Task RepeatAsync(Func<Task> show, CancellationToken cancellationToken)
     {
+        ClosedOutput.EndsProcess(Terminal);
         using var timer = new PeriodicTimer(RepeatInterval);
         try
         {

@@ -1,5 +1,6 @@
 using System.Security.Authentication;
 using Diststore.Client;
+using Diststore.Server.Settings;
 
 namespace Diststore.Cli.Invocation;
 
@@ -39,7 +40,7 @@ internal static class Failures
             // The server's reason is enough. The address and the number of attempts do not matter here.
             DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
             // For example an invalid key or media type.
-            ArgumentException or FormatException => new(ExitCode.Usage, MessageOf(exception)),
+            ArgumentException or FormatException or ConfigurationException => new(ExitCode.Usage, MessageOf(exception)),
             IOException or UnauthorizedAccessException => new(ExitCode.File, exception.Message),
             _ => null,
         };

@@ -1,4 +1,7 @@
+using System.Text;
 using Diststore.Cli.Transfer;
+using Diststore.Core.Formats;
+using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Invocation;
 
@@ -46,8 +49,8 @@ internal static class FileNames
         return new CancelableInputStream(pipeOrDevice);
     }
 
-    /// <summary>Reads the input of a command to its end, or to <paramref name="maxBytes"/> if it is longer.</summary>
-    public static async Task<byte[]> ReadInputAsync(
+    /// <summary>Reads a small text from the input of a command. Invalid bytes become U+FFFD.</summary>
+    public static async Task<string> ReadTextAsync(
         Terminal terminal,
         string name,
         string contentName,
@@ -56,9 +59,16 @@ internal static class FileNames
     )
     {
         await using Stream input = await OpenInputAsync(terminal, name, contentName, cancellationToken);
-        byte[] content = new byte[maxBytes];
-        int length = await input.ReadAtLeastAsync(content, maxBytes, throwOnEndOfStream: false, cancellationToken);
-        return content[..length];
+        byte[] content = new byte[maxBytes + 1];
+        int length = await input.ReadAtLeastAsync(
+            content,
+            content.Length,
+            throwOnEndOfStream: false,
+            cancellationToken
+        );
+        return length <= maxBytes
+            ? TextBytes.Decode(content[..length], Encoding.UTF8)
+            : throw new UsageException($"{contentName} has more than {maxBytes} bytes");
     }
 
     public static UsageException FolderError(string name) => new($"{name} is a folder; name a file in it");
@@ -93,7 +103,7 @@ internal static class FileNames
         }
 
         FileStream stream = await OpenAsync(name, FileAccess.Write, cancellationToken);
-        if (OperatingSystem.IsLinux() && FileType.IsRegular(stream))
+        if (OperatingSystem.IsLinux() && FileStatus.Of(name).IsRegular)
         {
             // The name stands for a descriptor, such as /dev/fd/3, behind which the shell has opened a regular file.
             // Writing at the end of that file keeps what other programs have already written.
@@ -114,10 +124,10 @@ internal static class FileNames
 
         if (OperatingSystem.IsLinux() && Path.Exists(target))
         {
-            return FileType.IsRegular(target);
+            return FileStatus.Of(target).IsRegular;
         }
 
-        // FileType works only on Linux, so a device of macOS is recognized by its folder.
+        // FileStatus works only on Linux, so a device of macOS is recognized by its folder.
         bool isDevice = OperatingSystem.IsMacOS() && target.StartsWith("/dev/", StringComparison.Ordinal);
         return !isDevice && !Directory.Exists(target);
     }

@@ -30,6 +30,15 @@ internal sealed record RedisImportOutput(long Copied, long Skipped, long? Differ
 
 internal sealed record RestoreOutput(long Restored, long Deleted);
 
+internal sealed record VerifyOutput(
+    string Cluster,
+    long Entries,
+    long Bytes,
+    long Sequence,
+    long Epoch,
+    DateTimeOffset MadeAt
+);
+
 internal sealed record WriteOutput(string Status, string Key, string? Version);
 
 internal sealed record ClusterOutput(

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Diststore.Cli.Setup;
 using Diststore.Client;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Cli.Invocation;
 
@@ -87,6 +88,8 @@ internal sealed class SharedOptions(Terminal terminal)
         HelpName = "TIME",
     };
 
+    private ServerSettings? _settings;
+
     /// <summary>The input and output. It also decides the defaults of the options.</summary>
     public Terminal Terminal => terminal;
 
@@ -111,8 +114,16 @@ internal sealed class SharedOptions(Terminal terminal)
         };
 
     /// <summary>Returns the folder with this machine's settings.</summary>
-    public SettingsFolder FolderOf(ParseResult parsed) =>
-        new(parsed.GetValue(_directory) ?? terminal.GetVariable("DISTSTORE_DIRECTORY"));
+    public SettingsFolder FolderOf(ParseResult parsed)
+    {
+        string? path = parsed.GetValue(_directory) ?? terminal.GetVariable("DISTSTORE_DIRECTORY");
+        if (path is not null && EnvFileRemains.Find(path) is { } problem)
+        {
+            throw new UsageException($"--directory or DISTSTORE_DIRECTORY is invalid. {problem}");
+        }
+
+        return new SettingsFolder(path);
+    }
 
     /// <summary>Returns the value of <c>--timeout</c>, or else the command's default.</summary>
     public TimeSpan TimeoutOf(ParseResult parsed, double defaultSeconds) =>
@@ -189,7 +200,7 @@ internal sealed class SharedOptions(Terminal terminal)
             return ([.. urls.SelectMany(SplitAtCommas).Select(WithScheme)], false);
         }
 
-        return ReadSettings(FolderOf(parsed)) is { } settings ? (settings.Urls, true) : ([DefaultUrl], false);
+        return SettingsOf(parsed) is { } settings ? (settings.Urls, true) : ([DefaultUrl], false);
     }
 
     /// <summary>Returns the settings in a folder, or null if this user sees none.</summary>
@@ -206,18 +217,21 @@ internal sealed class SharedOptions(Terminal terminal)
         }
     }
 
+    // Reads the file only once. For a second call of each setter, reflection would compile code, which slows the start.
+    private ServerSettings? SettingsOf(ParseResult parsed) => _settings ??= ReadSettings(FolderOf(parsed));
+
     // The files of this machine are only for the hosts of its settings. Other hosts may have a public CA.
     private void SetTlsFiles(ParseResult parsed, DiststoreClientOptions options, IEnumerable<string> hosts)
     {
         options.CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE");
         options.CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE");
         SettingsFolder folder = FolderOf(parsed);
-        if (!File.Exists(folder.CaPath) || ReadSettings(folder) is not { } settings)
+        if (!File.Exists(folder.CaPath) || SettingsOf(parsed) is not { } settings)
         {
             return;
         }
 
-        string[] known = [settings.Address, ServerSettings.Loopback, "localhost", .. settings.OtherHosts];
+        string[] known = [settings.Node.Address, ServerSettings.Loopback, "localhost", .. settings.OtherHosts];
         if (hosts.All(host => known.Contains(host, StringComparer.OrdinalIgnoreCase)))
         {
             options.CaFile ??= folder.CaPath;

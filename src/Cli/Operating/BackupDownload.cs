@@ -1,6 +1,7 @@
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
 using Diststore.Client;
+using Diststore.Storage.Backups;
 using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Operating;

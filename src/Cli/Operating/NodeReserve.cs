@@ -27,7 +27,7 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
         }
 
         ClusterState cluster = await client.Cluster.GetAsync(cancellationToken);
-        NodeState? local = cluster.Nodes.FirstOrDefault(node => node.Name == settings!.Name);
+        NodeState? local = cluster.Nodes.FirstOrDefault(node => node.Name == settings!.Node.Name);
         return local is null ? null : new NodeReserve(data, target, ReservesKept * local.ReserveBytes);
     }
 
@@ -64,7 +64,7 @@ internal sealed class NodeReserve(DriveInfo data, DriveInfo target, long keptByt
         }
 
         // A data folder that this process cannot see may be on the same disk.
-        string? path = settings.Text["Data:Path"];
+        string? path = settings.Data.Path;
         DriveInfo data = Directory.Exists(path) ? new DriveInfo(Path.GetFullPath(path)) : target;
 
         // .NET cannot identify a file system. Another one of the same size passes here, but not in HasRoom.

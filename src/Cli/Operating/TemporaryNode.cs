@@ -1,13 +1,12 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
+using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
+using Diststore.Server.Hosting;
 using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Operating;
-
-/// <summary>The line that <c>diststored --http-port 0</c> prints when it is ready.</summary>
-internal sealed record NodeAddresses(string Url, string Redis);
 
 /// <summary>
 /// A single node with the data of a backup. Random secrets protect its ports. The node ends with this process. If that
@@ -69,7 +68,7 @@ internal sealed class TemporaryNode : IAsyncDisposable
             throw new CommandFailedException(ExitCode.Unavailable, "the temporary node was stopped");
         }
 
-        return CliJson.Parse<NodeAddresses>(await _readyLine.Task);
+        return JsonSerializer.Deserialize(await _readyLine.Task, OutputJson.Default.NodeAddresses)!;
     }
 
     /// <summary>Kills the node, and deletes its folder.</summary>

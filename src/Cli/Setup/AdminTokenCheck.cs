@@ -52,7 +52,7 @@ internal sealed class AdminTokenCheck(Terminal terminal, SettingsFolder folder, 
 
     private async Task<Reply> AskAsync(string? token, CancellationToken cancellationToken)
     {
-        if (!(await ServerHealth.AskAsync(folder, settings.Url, cancellationToken)).IsReady)
+        if (!(await ServerHealth.AskAsync(folder, settings.LocalUrl, cancellationToken)).IsReady)
         {
             return new Reply(IsRefused: false, Revoked: []);
         }
@@ -64,7 +64,7 @@ internal sealed class AdminTokenCheck(Terminal terminal, SettingsFolder folder, 
             CaFile = SettingsFolder.IfExists(folder.CaPath),
             CertificateFile = SettingsFolder.IfExists(folder.ClientCertificatePath),
         };
-        options.AddAddresses([settings.Url]);
+        options.AddAddresses([settings.LocalUrl]);
         try
         {
             using var client = new DiststoreClient(options);

@@ -1,10 +1,10 @@
-using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Diststore.Cli.Invocation;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Cli.Setup;
 
@@ -92,9 +92,7 @@ internal sealed record JoinFile(
 
     /// <summary>Returns whether a text is the IPv4 address of a machine in its usual form, with four numbers.</summary>
     public static bool IsAddress(string text) =>
-        IPAddress.TryParse(text, out IPAddress? address)
-        && address.AddressFamily == AddressFamily.InterNetwork
-        && address.ToString() == text
+        HostAndPort.ParseAddress(text) is { AddressFamily: AddressFamily.InterNetwork } address
         && address.GetAddressBytes()[0] is > 0 and < FirstMulticastByte;
 
     /// <summary>Returns whether a list has one, three or five different addresses.</summary>
@@ -113,9 +111,7 @@ internal sealed record JoinFile(
             );
         }
 
-        // A longer input is cut short, which Parse notices.
-        byte[] content = await FileNames.ReadInputAsync(terminal, name, "the join file", MaxBytes, cancellationToken);
-        return Parse(Encoding.UTF8.GetString(content));
+        return Parse(await FileNames.ReadTextAsync(terminal, name, "the join file", MaxBytes, cancellationToken));
     }
 
     /// <summary>Parses a file. No error quotes its content.</summary>

@@ -1,13 +1,15 @@
 using System.Net;
 using System.Net.Sockets;
 using Diststore.Cli.Invocation;
+using Diststore.Server.Hosting;
 
 namespace Diststore.Cli.Setup;
 
 /// <summary>Finds this machine's address, and checks that its ports are free. Sends nothing.</summary>
 internal static class LocalNetwork
 {
-    public static bool IsOwnAddress(string address) => TryBind(address, port: 0, SocketType.Dgram) is null;
+    public static bool IsOwnAddress(string address) =>
+        new ListeningPort("Node:Address", IPAddress.Parse(address), Number: 0, IsUdp: true).TryBind() is null;
 
     /// <summary>Returns the listed address that is local, or else the source address towards a listed one.</summary>
     /// <exception cref="UsageException">There is no such address, or several listed ones are local.</exception>
@@ -28,9 +30,9 @@ internal static class LocalNetwork
 
         try
         {
-            // Connecting a UDP socket only chooses the route.
+            // Connecting a UDP socket only chooses the route, so any port will do.
             using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
-            socket.Connect(IPAddress.Parse(listed[0]), ServerSettings.SiloPort);
+            socket.Connect(IPAddress.Parse(listed[0]), IPEndPoint.MaxPort);
             return ((IPEndPoint)socket.LocalEndPoint!).Address.ToString();
         }
         catch (SocketException exception)
@@ -41,68 +43,29 @@ internal static class LocalNetwork
 
     /// <summary>Throws if another program uses one of the ports of a server.</summary>
     /// <param name="settings">The settings of the server.</param>
-    /// <param name="includesLoopback">True to check the ports for clients on 127.0.0.1 too.</param>
-    public static void RequireFreePorts(ServerSettings settings, bool includesLoopback)
+    /// <param name="skipped">An address whose ports are not checked.</param>
+    public static void RequireFreePorts(ServerSettings settings, IPAddress? skipped = null)
     {
-        bool hasTls = settings.HasCertificate;
-        (int Port, string Option, bool HasTls)[] clientPorts =
-        [
-            (settings.HttpPort, "--http-port", false),
-            (hasTls ? settings.HttpsPort : 0, "--https-port", hasTls),
-            (settings.PortOf("Redis:Port"), "--redis-port", hasTls),
-            (settings.PortOf("Redis:LocalCachePort"), "--redis-local-cache-port", hasTls),
-        ];
-        string[] addresses = includesLoopback ? [settings.Address, ServerSettings.Loopback] : [settings.Address];
-        foreach ((int port, string option, bool withTls) in clientPorts)
+        var ports = settings.IsGateway
+            ? ListeningPort.ForClients(settings)
+            : ListeningPort.OfNode(settings, settings.Silo, settings.Cluster);
+        foreach (ListeningPort port in ports.Where(port => !port.Address.Equals(skipped)))
         {
-            foreach (string address in addresses.Where(own => settings.AcceptsClientsAt(own, withTls)))
+            if (port.TryBind() is { } error)
             {
-                string advice = $"Stop the program that uses it, or choose another port with {option}";
-                RequireFree(address, port, SocketType.Stream, advice);
+                string advice = port.Setting switch
+                {
+                    "Http:Port" => "or choose another port with --http-port",
+                    "Http:HealthPort" => "or choose another port with --health-port",
+                    "Https:Port" => "or choose another port with --https-port",
+                    "Redis:Port" => "or choose another port with --redis-port",
+                    "Redis:LocalCachePort" => "or choose another port with --redis-local-cache-port",
+                    _ => "because the nodes need this port",
+                };
+                throw new UsageException(
+                    $"cannot listen on the {port}: {error.Message}. Nothing was changed. Stop the program that uses it, {advice}"
+                );
             }
-        }
-
-        foreach (string address in addresses)
-        {
-            const string Advice = "Stop the program that uses it, or choose another port with --health-port";
-            RequireFree(address, settings.PortOf("Http:HealthPort"), SocketType.Stream, Advice);
-        }
-
-        if (!settings.IsGateway)
-        {
-            const string Advice = "Stop the program that uses it, because the nodes need this port";
-            RequireFree(settings.Address, ServerSettings.SiloPort, SocketType.Dgram, Advice);
-            RequireFree(settings.Address, ServerSettings.SiloPort, SocketType.Stream, Advice);
-            RequireFree(settings.Address, ServerSettings.VoterPort, SocketType.Stream, Advice);
-            RequireFree(settings.Address, ServerSettings.GatewayPort, SocketType.Stream, Advice);
-        }
-    }
-
-    private static void RequireFree(string address, int port, SocketType type, string advice)
-    {
-        if (TryBind(address, port, type) is { } error)
-        {
-            string protocol = type == SocketType.Stream ? "TCP" : "UDP";
-            throw new UsageException(
-                $"cannot listen on the {protocol} port {port} of {address}: {error}. Nothing was changed. {advice}"
-            );
-        }
-    }
-
-    // Returns the error, or null.
-    private static string? TryBind(string address, int port, SocketType type)
-    {
-        try
-        {
-            // Only with ProtocolType.Tcp does .NET ignore the closed connections of a program that has just exited.
-            ProtocolType protocol = type == SocketType.Stream ? ProtocolType.Tcp : ProtocolType.Udp;
-            using var socket = new Socket(AddressFamily.InterNetwork, type, protocol);
-            socket.Bind(new IPEndPoint(IPAddress.Parse(address), port));
-            return null;
-        }
-        catch (SocketException exception)
-        {
-            return exception.Message;
         }
     }
 }

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Net;
 using System.Text.Json.Nodes;
 using Diststore.Cli.Invocation;
 
@@ -99,10 +98,8 @@ internal sealed class MachineOptions
             );
         }
 
-        var https = new JsonObject
-        {
-            ["Port"] = parsed.GetValue(_httpsPort) ?? ServerSettings.DefaultHttpsPort(isGateway),
-        };
+        var defaults = new ServerSettings(folder.SettingsPath(isGateway), isGateway, "{}");
+        var https = new JsonObject { ["Port"] = parsed.GetValue(_httpsPort) ?? defaults.Https.Port };
         bool needsCertificate = file.Role switch
         {
             MachineRole.Node => requiresTls || file.Authority is not null,
@@ -120,15 +117,12 @@ internal sealed class MachineOptions
             ["Node"] = new JsonObject
             {
                 // The name is written down, because a node must keep it if the machine is renamed.
-                ["Name"] = parsed.GetValue(_name) ?? Dns.GetHostName(),
+                ["Name"] = parsed.GetValue(_name) ?? defaults.Node.Name,
                 ["Address"] = address,
                 ["ListenOnLoopback"] = !ServerSettings.IsLoopback(address),
             },
             ["Cluster"] = new JsonObject { ["Join"] = string.Join(',', file.Join) },
-            ["Http"] = new JsonObject
-            {
-                ["Port"] = parsed.GetValue(_httpPort) ?? ServerSettings.DefaultHttpPort(isGateway),
-            },
+            ["Http"] = new JsonObject { ["Port"] = parsed.GetValue(_httpPort) ?? defaults.Http.Port },
             ["Https"] = https,
             ["Redis"] = new JsonObject { ["Port"] = file.RedisPort, ["LocalCachePort"] = file.RedisLocalCachePort },
             ["Security"] = new JsonObject
@@ -155,7 +149,7 @@ internal sealed class MachineOptions
         }
 
         string json = new JsonObject { ["Diststore"] = sections }.ToJsonString(new() { WriteIndented = true });
-        return new ServerSettings(folder.SettingsPath(isGateway), isGateway, new SettingsText($"{json}\n"));
+        return new ServerSettings(defaults.Path, isGateway, $"{json}\n");
     }
 
     /// <summary>Throws if an option contradicts the existing settings. Otherwise it would do nothing.</summary>
@@ -173,7 +167,7 @@ internal sealed class MachineOptions
         ];
         foreach ((Option option, string setting) in settingOfOption)
         {
-            if (parsed.GetResult(option)?.Tokens is [var given] && given.Value != settings.Text[setting])
+            if (parsed.GetResult(option)?.Tokens is [var given] && given.Value != settings[setting])
             {
                 throw ChangesNothing(option, setting, settings);
             }

@@ -22,7 +22,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             return advice;
         }
 
-        return $"{advice}. Move the content of {settings.Text["Data:Path"] ?? "./data"} away, "
+        return $"{advice}. Move the content of {settings.Data.Path ?? "./data"} away, "
             + "but keep it if this node has had any writes, because it may be their only copy";
     }
 
@@ -37,14 +37,14 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             );
         }
 
-        LocalNetwork.RequireFreePorts(settings, includesLoopback: !ServerSettings.IsLoopback(settings.Address));
-        string name = settings.Name;
-        string? certificate = file.Authority?.Issue(name, settings.Address, current: null);
+        LocalNetwork.RequireFreePorts(settings);
+        string name = settings.Node.Name;
+        string? certificate = file.Authority?.Issue(name, settings.Node.Address, current: null);
         if (settings.HasCertificate && certificate is null && !folder.HasOperatorsCertificate)
         {
             string alternative = settings.IsGateway ? ", or allow clear text with --no-tls" : "";
             throw new UsageException(
-                $"clients at {settings.Address} need TLS, but this join file cannot issue a certificate. "
+                $"clients at {settings.Node.Address} need TLS, but this join file cannot issue a certificate. "
                     + $"Nothing was changed. Put a certificate and its key into {folder.CertificatePath}{alternative}"
             );
         }
@@ -58,7 +58,8 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         }
 
         await using AtomicFile pending = await SettingsFolder.WriteSettingsAsync(settings);
-        ListedNodes nodes = await ListedNodes.ProbeAsync(terminal, settings, pending.Content.Name, cancellationToken);
+        await ValidateAsync(settings, pending.Content.Name, cancellationToken);
+        ListedNodes nodes = await ListedNodes.ProbeAsync(settings, cancellationToken);
         if (nodes.OfAnotherCluster is [_, ..] others)
         {
             throw new CommandFailedException(
@@ -86,13 +87,13 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
     /// <summary>Issues the node's certificate again if its address or its CA has changed.</summary>
     public async Task RenewCertificateAsync(ServerSettings settings)
     {
-        if (settings.Text["Https:CertificateFile"] != folder.CertificatePath || folder.HasOperatorsCertificate)
+        if (settings.Https.CertificateFile != folder.CertificatePath || folder.HasOperatorsCertificate)
         {
             return;
         }
 
         string? current = SettingsFolder.ReadOrNull(folder.CertificatePath);
-        if (folder.ReadAuthority()?.Issue(settings.Name, settings.Address, current) is { } renewed)
+        if (folder.ReadAuthority()?.Issue(settings.Node.Name, settings.Node.Address, current) is { } renewed)
         {
             await folder.ReplaceAsync(folder.CertificatePath, renewed);
         }
@@ -117,7 +118,7 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             );
         }
 
-        if (SettingsFolder.ReadText(folder.KeyPath).Trim() != file.ClusterKey)
+        if (settings.ReadClusterKey() != file.ClusterKey)
         {
             throw new UsageException(
                 "this machine has another cluster key than the join file. Nothing was changed. "
@@ -183,11 +184,10 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
             await new ExternalProgram(terminal, "chown").RunAsync(arguments, cancellationToken);
         }
 
-        var program = new ExternalProgram(terminal, settings.Program);
-        await program.RunAsync(["--config", pending.Content.Name, "--where"], cancellationToken, ExitCode.Usage);
+        await ValidateAsync(settings, pending.Content.Name, cancellationToken);
 
         // The stop comes first. Otherwise a repeat after a kill could not tell that the server has the former address.
-        if (settings.Address != former.Address && folder.IsPackaged)
+        if (settings.Node.Address != former.Node.Address && folder.IsPackaged)
         {
             await new PackagedService(terminal, settings.Program).StopAsync(cancellationToken);
         }
@@ -195,11 +195,19 @@ internal sealed class MachineSetup(Terminal terminal, SettingsFolder folder)
         pending.Complete(overwrite: true);
     }
 
+    /// <summary>Throws if the server's program would refuse the settings in a file, or their secrets.</summary>
+    public Task ValidateAsync(ServerSettings settings, string file, CancellationToken cancellationToken) =>
+        new ExternalProgram(terminal, settings.Program).RunAsync(
+            ["--config", file, "--where"],
+            cancellationToken,
+            ExitCode.Usage
+        );
+
     // A node that lists only itself begins a second cluster with the same key, as soon as it starts with an empty disk.
     private async Task RequireOnlyVoterAsync(ServerSettings settings, CancellationToken cancellationToken)
     {
         string[] voters = await new Daemon(terminal).ReadVoterHostsAsync(settings.Path, cancellationToken);
-        if (!voters.SequenceEqual([settings.Address]))
+        if (!voters.SequenceEqual([settings.Node.Address]))
         {
             throw new UsageException(
                 "the new list has only this machine, which is not known to be the only voter. Nothing was changed. "

@@ -1,21 +1,59 @@
-using System.Globalization;
 using System.Net;
+using System.Text;
 using Diststore.Cli.Invocation;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
+using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Cli.Setup;
 
-/// <summary>The settings of this machine's node or gateway, as far as the command line needs them.</summary>
-/// <param name="Path">The settings file.</param>
-/// <param name="IsGateway">True for the settings of a gateway.</param>
-/// <param name="Text">The content of the file.</param>
-internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText Text)
+/// <summary>
+/// The settings file of this machine's node or gateway, as the server's own code reads it. Unlike the server, this
+/// skips unknown settings, and opens no file that they name. So it works for users who cannot read the secrets.
+/// </summary>
+internal sealed record ServerSettings : CommonSettings
 {
     public const string Loopback = "127.0.0.1";
 
-    // The defaults of the ports inside the cluster. A join file does not carry other values.
-    public const int SiloPort = 11111;
-    public const int VoterPort = 12111;
-    public const int GatewayPort = 30000;
+    private readonly IConfiguration _values;
+
+    /// <exception cref="ConfigurationException">The text is not JSON, or a value has the wrong form.</exception>
+    public ServerSettings(string path, bool isGateway, string text)
+    {
+        Path = path;
+        IsGateway = isGateway;
+        Text = text;
+        if (isGateway)
+        {
+            UseGatewayPorts();
+            Cluster.Join = [Loopback];
+        }
+
+        _values = ConfigFile.Parse(path, new MemoryStream(Encoding.UTF8.GetBytes(text)));
+        Dictionary<string, object> sections = Sections;
+        sections["Silo"] = Silo;
+        sections["Data"] = Data;
+        sections["Masters"] = Masters;
+        SettingsBinder.BindKnown(_values, sections);
+    }
+
+    /// <summary>The settings file.</summary>
+    public string Path { get; }
+
+    public bool IsGateway { get; }
+
+    /// <summary>The content of the file.</summary>
+    public string Text { get; }
+
+    public override NodeClusterOptions Cluster { get; } = new();
+
+    public SiloPortOptions Silo { get; } = new();
+
+    public DataOptions Data { get; } = new();
+
+    public MastersOptions Masters { get; } = new();
 
     public MachineRole Role
     {
@@ -26,89 +64,56 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
                 return MachineRole.Gateway;
             }
 
-            return Has("Masters:Eligible", "false") ? MachineRole.CacheOnly : MachineRole.Node;
+            return Masters.Eligible ? MachineRole.Node : MachineRole.CacheOnly;
         }
     }
 
     /// <summary>The name of the server's program, and of its service.</summary>
     public string Program => IsGateway ? "diststore-gateway" : "diststored";
 
-    public string Name => Text["Node:Name"] ?? Dns.GetHostName();
-
-    public string Address => Text["Node:Address"] ?? Loopback;
-
     /// <summary>The entries of <c>Cluster:Join</c>.</summary>
-    public string[] Join =>
-        Text["Cluster:Join"]?.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) ?? [];
+    public string[] Join => [.. Cluster.Join];
 
-    /// <summary>The hosts of <c>Cluster:Join</c> other than this machine.</summary>
-    public string[] OtherHosts => [.. Join.Select(static entry => entry.Split(':')[0]).Except([Address])];
+    /// <summary>The nodes of <c>Cluster:Join</c> other than this server, with the ports at which it calls them.</summary>
+    public IEnumerable<HostAndPort> OtherNodes =>
+        Join.Select(entry => HostAndPort.TryParse(entry, IsGateway ? Silo.GatewayPort : Cluster.Port))
+            .OfType<HostAndPort>()
+            .Where(node => IsGateway || node.Host != Node.Address);
+
+    public string[] OtherHosts => [.. OtherNodes.Select(static node => node.Host).Distinct()];
 
     /// <summary>True if this is a node, and <c>Cluster:Join</c> has no other.</summary>
-    public bool IsOnlyListedNode => !IsGateway && Join.SequenceEqual([Address]);
-
-    public int HttpPort => PortOf("Http:Port", DefaultHttpPort(IsGateway));
-
-    public int HttpsPort => PortOf("Https:Port", DefaultHttpsPort(IsGateway));
-
-    public bool HasCertificate => Text["Https:CertificateFile"] is not null;
+    public bool IsOnlyListedNode => !IsGateway && Join.SequenceEqual([Node.Address]);
 
     /// <summary>True if clients on other machines need TLS.</summary>
-    public bool RequiresTls => Text["Security:PlainClients"] is not null && !Has("Security:PlainClients", "Anywhere");
+    public bool RequiresTls => Security.PlainClients != PlainClients.Anywhere;
 
-    /// <summary>The address at which the clients on this machine reach the server.</summary>
-    public string ClientAddress
-    {
-        get
-        {
-            bool isWildcard = Address is "0.0.0.0" or "::";
-            bool hasTokens = Text["Security:TokensFile"] is not null || Text["Security:Tokens"] is not null;
-            bool mayLeaveLoopback =
-                hasTokens || Has("Security:RequireTokens", "true") || Has("Security:AllowInsecure", "true");
-            if (!mayLeaveLoopback && !IsLoopback(Address))
-            {
-                return Loopback;
-            }
-
-            return isWildcard || !AcceptsClientsAt(Address, withTls: HasCertificate) ? Loopback : Address;
-        }
-    }
+    /// <summary>The address at which the clients on this machine reach the Redis ports.</summary>
+    public string RedisHost => HostOf(RedisAddress);
 
     /// <summary>
-    /// The URL of this machine's server. With a certificate it has TLS, also on loopback. Otherwise any user could
+    /// The URL for clients on this machine. With a certificate it has TLS, also on loopback. Otherwise any user could
     /// listen on the port while the server is down, and would get the admin token.
     /// </summary>
-    public string Url => UrlOf(ClientAddress, usesTls: HasCertificate);
+    public string LocalUrl => UrlOf(HostOf(ClientAddress), usesTls: HasCertificate);
 
     /// <summary>The URL of this machine's server and then, for a node, those of the listed nodes.</summary>
-    public string[] Urls => IsGateway ? [Url] : [Url, .. OtherHosts.Select(UrlAt)];
+    public string[] Urls => IsGateway ? [LocalUrl] : [LocalUrl, .. OtherHosts.Select(UrlAt)];
 
-    public static int DefaultHttpPort(bool isGateway) => isGateway ? 8080 : 8181;
-
-    public static int DefaultHttpsPort(bool isGateway) => isGateway ? 8443 : 8444;
+    /// <summary>Returns a setting as the file has it, or null if it is not set.</summary>
+    public string? this[string name] => _values[$"Diststore:{name}"];
 
     public static bool IsLoopback(string address) => IPAddress.IsLoopback(IPAddress.Parse(address));
 
-    public bool Has(string name, string value) => string.Equals(Text[name], value, StringComparison.OrdinalIgnoreCase);
-
-    /// <summary>Returns whether a port with or without TLS may listen on an address of this machine.</summary>
-    public bool AcceptsClientsAt(string address, bool withTls) => withTls || !RequiresTls || IsLoopback(address);
-
-    public int PortOf(string name, int defaultPort = 0) =>
-        int.TryParse(Text[name], CultureInfo.InvariantCulture, out int port) ? port : defaultPort;
-
-    public ServerSettings With(string name, string value) => this with { Text = Text.With(name, value) };
+    public ServerSettings With(string name, string value) => new(Path, IsGateway, SettingsText.With(Text, name, value));
 
     /// <summary>Throws unless a setting has the value that <c>init</c> and <c>join</c> would give it.</summary>
-    /// <param name="name">The name of the setting.</param>
-    /// <param name="value">The expected value.</param>
-    /// <param name="isDefault">True if the setting may be left out.</param>
-    public void Require(string name, string value, bool isDefault = false)
+    public void Require(string name, object? actual, object expected)
     {
-        if (Text[name] != value && !(isDefault && Text[name] is null))
+        if (!expected.Equals(actual))
         {
             throw new UsageException(
-                $"this command needs {name} to be {value}, but {Path} says otherwise. Nothing was changed. "
+                $"this command needs {name} to be {expected}, but {Path} says otherwise. Nothing was changed. "
                     + "Change that setting, or go on managing the files by hand"
             );
         }
@@ -117,9 +122,11 @@ internal sealed record ServerSettings(string Path, bool IsGateway, SettingsText 
     /// <summary>Returns the URL of a listed node, which has the same ports as this one.</summary>
     public string UrlAt(string host) => UrlOf(host, usesTls: HasCertificate || RequiresTls);
 
-    private string UrlOf(string host, bool usesTls)
-    {
-        UriBuilder url = usesTls ? new UriBuilder("https", host, HttpsPort) : new UriBuilder("http", host, HttpPort);
-        return url.ToString().TrimEnd('/');
-    }
+    /// <summary>Leaves out the text, which can have secrets.</summary>
+    public override string ToString() => Path;
+
+    private static string HostOf(IPAddress listening) => IsWildcard(listening) ? Loopback : listening.ToString();
+
+    private string UrlOf(string host, bool usesTls) =>
+        usesTls ? $"https://{new HostAndPort(host, Https.Port)}" : $"http://{new HostAndPort(host, Http.Port)}";
 }

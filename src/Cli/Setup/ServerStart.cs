@@ -30,7 +30,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         {
             await _service.EnableAndStartAsync(cancellationToken);
         }
-        else if (!(await ServerHealth.AskAsync(folder, settings.Url, cancellationToken)).Answers)
+        else if (!(await ServerHealth.AskAsync(folder, settings.LocalUrl, cancellationToken)).Answers)
         {
             string program = SettingsFolder.Quote(new ExternalProgram(terminal, settings.Program).Find());
             return "The settings are in place. Start the server with the command below. "
@@ -41,7 +41,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         // The own server answers before the others are asked. So of two machines that join at the same time, at least
         // one finds the other, and completes the voters.
         await WaitAsync(static health => health.Answers, cancellationToken);
-        ListedNodes nodes = await ListedNodes.ProbeAsync(terminal, settings, settings.Path, cancellationToken);
+        ListedNodes nodes = await ListedNodes.ProbeAsync(settings, cancellationToken);
         foreach (string line in nodes.Lines)
         {
             await terminal.Error.WriteLineAsync(line);
@@ -71,7 +71,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
             return $"{DescribeReady()} {DescribeMissing(nodes.Missing)}";
         }
 
-        if (!settings.IsGateway && settings.Join.Contains(settings.Address))
+        if (!settings.IsGateway && settings.Join.Contains(settings.Node.Address))
         {
             await CompleteVotersAsync(cancellationToken);
         }
@@ -87,15 +87,15 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
 
     private string DescribeReady()
     {
-        int redisPort = settings.PortOf("Redis:Port");
-        string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.ClientAddress}:{redisPort}";
+        int redisPort = settings.Redis.Port;
+        string redis = redisPort == 0 ? "" : $", and for Redis clients at {settings.RedisHost}:{redisPort}";
         string role = settings.Role switch
         {
             MachineRole.Gateway => "a gateway",
             MachineRole.CacheOnly => "a cache-only node",
             _ => "a node",
         };
-        return $"This machine is {role}. {settings.Program} is ready at {settings.Url}{redis}.";
+        return $"This machine is {role}. {settings.Program} is ready at {settings.LocalUrl}{redis}.";
     }
 
     // If a single voter has grown to the listed nodes, adds these in one change. Another machine may do the same at
@@ -143,7 +143,7 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         long began = Stopwatch.GetTimestamp();
         while (true)
         {
-            ServerHealth health = await ServerHealth.AskAsync(folder, settings.Url, cancellationToken);
+            ServerHealth health = await ServerHealth.AskAsync(folder, settings.LocalUrl, cancellationToken);
             if (health.Answers)
             {
                 _answeredAt = Stopwatch.GetTimestamp();
@@ -172,10 +172,10 @@ internal sealed class ServerStart(Terminal terminal, SettingsFolder folder, Serv
         if (health.Answers)
         {
             text += settings.IsGateway
-                ? $"Check that it may reach the TCP port {ServerSettings.GatewayPort} of all nodes. "
+                ? $"Check that it may reach the TCP port {settings.Silo.GatewayPort} of all nodes. "
                 : "Check that the firewalls let all nodes reach each other, in both directions, on the TCP ports "
-                    + $"{ServerSettings.SiloPort} and {ServerSettings.VoterPort} "
-                    + $"and the UDP port {ServerSettings.SiloPort}. ";
+                    + $"{settings.Silo.Port} and {settings.Cluster.Port} "
+                    + $"and the UDP port {settings.Silo.Port}. ";
         }
 
         string log = folder.IsPackaged ? $"'{_service.LogCommand}'" : "its output";

@@ -1,7 +1,8 @@
 using System.Text;
-using System.Text.Json;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Transfer;
+using Diststore.Core.Model.Configuration;
+using Diststore.Server.Settings;
 using Diststore.Storage.Files;
 
 namespace Diststore.Cli.Setup;
@@ -12,7 +13,6 @@ internal sealed class SettingsFolder(string? path)
 {
     public const string PackagedPath = "/etc/diststore";
 
-    private const int TokenIdLength = 8;
     private const int MaxFileBytes = 1024 * 1024;
     private const UnixFileMode ForOwner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode ForAll = ForOwner | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
@@ -33,7 +33,7 @@ internal sealed class SettingsFolder(string? path)
     /// <summary>The id of this machine's admin token; null if this user sees no such token.</summary>
     public string? AdminTokenId =>
         SharedOptions.ReadSecret(IfExists(AdminTokenPath)) is { } token
-            ? JoinFile.HashOf(token)[..TokenIdLength]
+            ? JoinFile.HashOf(token)[..AccessToken.IdLength]
             : null;
 
     /// <summary>The CAs that the commands trust. All users can read this file.</summary>
@@ -90,20 +90,12 @@ internal sealed class SettingsFolder(string? path)
     public string SettingsPath(bool isGateway) => Path.Combine(_path, isGateway ? "gateway.json" : "diststore.json");
 
     /// <summary>Returns the settings of the node, or else those of the gateway, or else null.</summary>
-    /// <exception cref="UsageException">The file is not valid JSON.</exception>
+    /// <exception cref="ConfigurationException">The file is invalid.</exception>
     public ServerSettings? ReadSettings()
     {
         bool isGateway = !File.Exists(SettingsPath(isGateway: false));
         string file = SettingsPath(isGateway);
-        try
-        {
-            return File.Exists(file) ? new ServerSettings(file, isGateway, new SettingsText(ReadText(file))) : null;
-        }
-        catch (JsonException exception)
-        {
-            // The exception's message can quote a secret.
-            throw new UsageException($"{file} is not valid JSON: see line {(exception.LineNumber ?? 0) + 1}");
-        }
+        return File.Exists(file) ? new ServerSettings(file, isGateway, ReadText(file)) : null;
     }
 
     /// <summary>Returns the settings of a node whose secrets and admin token are in this folder.</summary>
@@ -124,7 +116,8 @@ internal sealed class SettingsFolder(string? path)
     }
 
     /// <summary>Throws if the server reads other files than those that the commands change.</summary>
-    public void RequireSecretsHere(ServerSettings settings) => settings.Require("Security:ClusterKeyFile", KeyPath);
+    public void RequireSecretsHere(ServerSettings settings) =>
+        settings.Require("Security:ClusterKeyFile", settings.Security.ClusterKeyFile, KeyPath);
 
     /// <summary>
     /// Replaces this machine's admin token, and the file with which its node could found the cluster. Otherwise the
@@ -137,7 +130,7 @@ internal sealed class SettingsFolder(string? path)
         if (settings is not { Join: [] })
         {
             // Otherwise the node's next start would revoke the former token, which other machines may still need.
-            DurableFiles.Delete(Path.Combine(settings?.Text["Data:Path"] ?? DataPath, "listed-tokens"));
+            DurableFiles.Delete(Path.Combine(settings?.Data.Path ?? DataPath, "listed-tokens"));
             await ReplaceAsync(TokensPath, token is null ? null : $"admin admin {JoinFile.HashOf(token)}");
         }
 
@@ -191,7 +184,7 @@ internal sealed class SettingsFolder(string? path)
             mode = File.GetUnixFileMode(settings.Path);
         }
 
-        return WriteAsync(settings.Path, settings.Text.Text, mode);
+        return WriteAsync(settings.Path, settings.Text, mode);
     }
 
     private static async Task<AtomicFile> WriteAsync(string file, string text, UnixFileMode mode)

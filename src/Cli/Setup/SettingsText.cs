@@ -3,77 +3,45 @@ using System.Text.Json;
 
 namespace Diststore.Cli.Setup;
 
-/// <summary>
-/// The text of a settings file: JSON with comments and trailing commas. Names are those of the documentation, such as
-/// <c>Cluster:Join</c>. A change replaces one value in the text, so the operator's comments stay.
-/// </summary>
-internal sealed class SettingsText
+/// <summary>Edits a settings file. A change replaces one value in the text, so the operator's comments stay.</summary>
+internal static class SettingsText
 {
-    private const string Root = "Diststore:";
+    private const int MaxDepth = 64; // the default of Utf8JsonReader
 
-    private readonly byte[] _utf8;
-    private readonly Dictionary<string, (string Value, Range Place)> _settings = new(StringComparer.OrdinalIgnoreCase);
-    private readonly int _firstMemberOffset;
-
-    /// <exception cref="JsonException">The text is not a JSON object.</exception>
-    public SettingsText(string text)
+    /// <summary>Returns a valid file's text with another value for a setting, such as <c>Cluster:Join</c>.</summary>
+    public static string With(string text, string name, string value)
     {
-        Text = text;
-        _utf8 = Encoding.UTF8.GetBytes(text);
-        var options = new JsonReaderOptions { CommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true };
-        var reader = new Utf8JsonReader(_utf8, options);
-        if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
-        {
-            throw new JsonException();
-        }
-
-        _firstMemberOffset = (int)reader.BytesConsumed;
-        ReadObject(ref reader, prefix: "");
-    }
-
-    public string Text { get; }
-
-    /// <summary>Returns a value, or null if it is not set. The items of an array are joined by commas.</summary>
-    public string? this[string name] => _settings.TryGetValue(Root + name, out var setting) ? setting.Value : null;
-
-    /// <summary>Returns the text with another value for a setting.</summary>
-    public SettingsText With(string name, string value)
-    {
-        if (this[name] == value)
-        {
-            return this;
-        }
-
         string json = value is "true" or "false" ? value : $"\"{JsonEncodedText.Encode(value)}\"";
-        if (_settings.TryGetValue(Root + name, out var setting))
+        byte[] utf8 = Encoding.UTF8.GetBytes(text);
+        var options = new JsonReaderOptions { CommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true };
+        var reader = new Utf8JsonReader(utf8, options);
+        reader.Read();
+        int firstMember = (int)reader.BytesConsumed;
+        string?[] path = new string[MaxDepth];
+        while (reader.Read())
         {
-            return Replace(setting.Place, json);
-        }
-
-        // A name with colons stands for nested objects.
-        return Replace(_firstMemberOffset.._firstMemberOffset, $"\n  \"{Root}{name}\": {json},");
-    }
-
-    private SettingsText Replace(Range place, string json) =>
-        new(Encoding.UTF8.GetString(_utf8[..place.Start]) + json + Encoding.UTF8.GetString(_utf8[place.End..]));
-
-    private void ReadObject(ref Utf8JsonReader reader, string prefix)
-    {
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
-        {
-            string name = prefix + reader.GetString();
-            reader.Read();
-            if (reader.TokenType == JsonTokenType.StartObject)
+            if (reader.TokenType != JsonTokenType.PropertyName)
             {
-                ReadObject(ref reader, $"{name}:");
                 continue;
             }
 
-            int start = (int)reader.TokenStartIndex;
-            JsonElement value = JsonElement.ParseValue(ref reader);
-            string text =
-                value.ValueKind == JsonValueKind.Array ? string.Join(',', value.EnumerateArray()) : $"{value}";
-            _settings[name] = (text, start..(int)reader.BytesConsumed);
+            path[reader.CurrentDepth - 1] = reader.GetString();
+            if (
+                string.Join(':', path[..reader.CurrentDepth])
+                    .Equals($"Diststore:{name}", StringComparison.OrdinalIgnoreCase)
+            )
+            {
+                reader.Read();
+                int start = (int)reader.TokenStartIndex;
+                reader.Skip();
+                return Replace(start, (int)reader.BytesConsumed, json);
+            }
         }
+
+        // A name with colons stands for nested objects.
+        return Replace(firstMember, firstMember, $"\n  \"Diststore:{name}\": {json},");
+
+        string Replace(int start, int end, string part) =>
+            Encoding.UTF8.GetString(utf8[..start]) + part + Encoding.UTF8.GetString(utf8[end..]);
     }
 }

@@ -1,28 +1,24 @@
 using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
+using Diststore.Server.Settings.Values;
 
 namespace Diststore.Gateway.Settings;
 
 internal sealed record GatewaySettings : CommonSettings
 {
-    public GatewaySettings()
-    {
-        Http.Port = 8080;
-        Https.Port = 8443;
-    }
+    public GatewaySettings() => UseGatewayPorts();
 
     public override GatewayClusterOptions Cluster { get; } = new();
 
     /// <summary>
     /// The nodes' endpoints in <c>Cluster:Join</c>, to which this gateway connects; none if the setting is invalid.
     /// </summary>
-    public IReadOnlyList<GatewayEndpoint> Gateways =>
+    public IReadOnlyList<HostAndPort> Gateways =>
         GatewayEndpoints.TryParse(Cluster.Join?.ToString() ?? "127.0.0.1") ?? [];
 
     /// <summary>The identity that the gateway proves to the silos; <see langword="null"/> without a key.</summary>
-    public PeerIdentity? Identity =>
-        Security.ClusterKey is { } key ? ClusterKey.ParseGatewaySetting(key, Node.Name) : null;
+    public PeerIdentity? Identity => ClusterKey.ParseSetting(Security.ClusterKey, PeerRole.Gateway, Node.Name);
 
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
     public static GatewaySettings Read(IConfiguration configuration)

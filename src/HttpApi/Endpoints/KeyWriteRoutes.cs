@@ -37,24 +37,26 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
             return PutAsync(context, write, idempotencyKey);
         }
 
-        if (HasBody(context))
-        {
-            ApiProblem error = ApiProblem.BadRequest($"{request.Method} takes no body here");
-            return Problems.WriteAsync(context, error with { ClosesConnection = true });
-        }
-
-        return WriteAsync(context, write, idempotencyKey);
+        bool mayHaveBody = context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
+        return mayHaveBody
+            ? WriteIfBodyIsEmptyAsync(context, write, idempotencyKey)
+            : WriteAsync(context, write, idempotencyKey);
     }
 
-    private static bool HasBody(HttpContext context)
+    // Some libraries send every body in chunks, also an empty one.
+    private async Task WriteIfBodyIsEmptyAsync(HttpContext context, Write write, string? idempotencyKey)
     {
-        if (context.Request.ContentLength is { } length)
+        ApiProblem hasBody = ApiProblem.BadRequest($"{context.Request.Method} takes no body here") with
         {
-            return length > 0;
-        }
-
-        // The length is unknown if the body is chunked.
-        return context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
+            ClosesConnection = true,
+        };
+        (_, ApiProblem? error) = await RequestBody.ReadAsync(
+            context.Request,
+            maxBytes: 0,
+            context.GetAccount(),
+            hasBody
+        );
+        await (error is null ? WriteAsync(context, write, idempotencyKey) : Problems.WriteAsync(context, error));
     }
 
     // Creates the write from the method and the query. The write's Value is null here. For DELETE it stays null, which

@@ -1,6 +1,8 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using System.Text.Unicode;
 using Diststore.Core.Model.Entries;
 using Diststore.HttpApi.Responses;
 using Diststore.Server.Limits;
@@ -76,6 +78,9 @@ internal static class JsonBody
         where T : class
     {
         value = null;
+
+        // Editors on Windows begin a file with a byte order mark, which RFC 8259 allows a parser to ignore.
+        body = body.StartsWith(Encoding.UTF8.Preamble) ? body[Encoding.UTF8.Preamble.Length..] : body;
         error = CheckSyntax(body);
         if (error is not null)
         {
@@ -132,7 +137,8 @@ internal static class JsonBody
         {
             long? line = exception.LineNumber + 1;
             long? column = exception.BytePositionInLine + 1;
-            return ApiProblem.BadRequest($"the body is not valid JSON at line {line}, byte {column}");
+            string cause = Utf8.IsValid(body) ? $"valid JSON at line {line}, byte {column}" : "UTF-8";
+            return ApiProblem.BadRequest($"the body is not {cause}");
         }
     }
 

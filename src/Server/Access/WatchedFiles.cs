@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Security.Cryptography;
 using System.Text;
+using Diststore.Core.Formats;
 
 namespace Diststore.Server.Access;
 
@@ -148,7 +149,7 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
                 }
 
                 hash += Convert.ToHexString(SHA256.HashData(buffer.AsSpan(0, length)));
-                texts.Add(Encoding.UTF8.GetString(buffer, 0, length));
+                texts.Add(TextBytes.Decode(buffer[..length], Encoding.UTF8));
             }
 
             return (hash, texts.ToArray());

@@ -1,5 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Net;
+using System.Text;
+using System.Text.Unicode;
 using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
@@ -61,7 +63,12 @@ public abstract record CommonSettings
     public ConfigurationChange Local { get; private set; } = new();
 
     /// <summary>The cluster's configuration, as far as this process has read it.</summary>
-    public ConfigurationCopy Configuration { get; private set; } = new(requiresTokens: false);
+    /// <remarks>The default is created late, because the command line never needs it, and must start quickly.</remarks>
+    public ConfigurationCopy Configuration
+    {
+        get => field ??= new(requiresTokens: false);
+        private set;
+    }
 
     /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
     public List<string> Warnings { get; } = [];
@@ -82,7 +89,11 @@ public abstract record CommonSettings
     public bool HasClusterKey => Security.ClusterKey is not null;
 
     /// <summary>True if clients need an access token.</summary>
-    public bool RequiresTokens => Configuration.RequiresTokens;
+    public bool RequiresTokens =>
+        Security.RequireTokens || Security.Tokens is not null || Security.TokensFile is not null;
+
+    /// <summary>True if the ports for clients offer TLS.</summary>
+    public bool HasCertificate => Https.CertificateFile is not null;
 
     /// <summary>
     /// The limits that must be the same in all processes. They are not cluster-wide settings, because buffers and
@@ -101,9 +112,9 @@ public abstract record CommonSettings
 
     /// <summary>The URL of the HTTP API, with TLS if there is a certificate.</summary>
     public string Url =>
-        Certificate is null
-            ? $"http://{new IPEndPoint(ClientAddress, Http.Port)}"
-            : $"https://{new IPEndPoint(HttpAddress, Https.Port)}";
+        HasCertificate
+            ? $"https://{new IPEndPoint(HttpAddress, Https.Port)}"
+            : $"http://{new IPEndPoint(ClientAddress, Http.Port)}";
 
     /// <summary>The addresses of <c>Http:Port</c>; none if all clients need TLS.</summary>
     public IReadOnlyList<IPAddress> PlainHttpAddresses => [.. WithLoopback(HttpAddress).Where(AllowsPlainClients)];
@@ -132,8 +143,10 @@ public abstract record CommonSettings
                 return null;
             }
 
-            var url = new Uri($"redis://{Redis.AnnouncedAddress ?? $"{new IPEndPoint(Address, Redis.Port)}"}");
-            return url.IsDefaultPort ? new Uri($"redis://{url.Host}:{Redis.Port}") : url;
+            HostAndPort? announced = Redis.AnnouncedAddress is { } given
+                ? HostAndPort.TryParse(given, Redis.Port)
+                : new HostAndPort(Node.Address, Redis.Port);
+            return new Uri($"redis://{announced}");
         }
     }
 
@@ -181,9 +194,9 @@ public abstract record CommonSettings
     public bool ListensOnLoopback =>
         Node.ListenOnLoopback || (Security.PlainClients == PlainClients.Loopback && !IPAddress.IsLoopback(Address));
 
-    // HttpAddress, unless clients would need TLS there and this process has no certificate.
-    private IPAddress ClientAddress =>
-        Certificate is not null || AllowsPlainClients(HttpAddress) ? HttpAddress : IPAddress.Loopback;
+    /// <summary><see cref="HttpAddress"/>, unless clients would need TLS there and there is no certificate.</summary>
+    protected IPAddress ClientAddress =>
+        HasCertificate || AllowsPlainClients(HttpAddress) ? HttpAddress : IPAddress.Loopback;
 
     /// <summary>Returns the addresses of a port for clients: the given one, and 127.0.0.1 if that is set.</summary>
     public IReadOnlyList<IPAddress> WithLoopback(IPAddress address)
@@ -228,19 +241,48 @@ public abstract record CommonSettings
             provider.GetService<EventRecorder>()
         ));
 
-    /// <summary>Tries this process' key at other nodes. See <see cref="ClusterProbe.RunAsync"/>.</summary>
-    /// <exception cref="ConfigurationException">There is no key.</exception>
-    public Task<string> ProbeAsync(ClusterPort port, PeerIdentity? identity, IEnumerable<string> addresses) =>
-        identity is null
-            ? throw new ConfigurationException("--probe needs Diststore:Security:ClusterKeyFile.")
-            : new ClusterProbe(Cluster.Id, ProductVersion.Release, port, identity).RunAsync(addresses);
+    /// <summary>Returns <c>Security:ClusterKey</c>, or the key in <c>Security:ClusterKeyFile</c>, or null.</summary>
+    /// <exception cref="ConfigurationException">Both are set, or the file is invalid.</exception>
+    public string? ReadClusterKey()
+    {
+        const string Setting = "Diststore:Security:ClusterKeyFile";
+        if (Security.ClusterKeyFile is not { } path)
+        {
+            return Security.ClusterKey;
+        }
+
+        ConfigurationException.ThrowIf(
+            HasClusterKey,
+            $"Diststore:Security:ClusterKey and {Setting} are both set. Remove one."
+        );
+
+        // Such a file is refused and not decoded, because a running cluster may have made another key from its bytes.
+        byte[] key = ConfigFile.ReadSecretBytes(Setting, path, MaxKeyFileBytes, Warnings);
+        ConfigurationException.ThrowIf(
+            !Utf8.IsValid(key) || key.Contains((byte)0) || key.AsSpan().StartsWith(Encoding.UTF8.Preamble),
+            $"{Setting} names {path}, which begins with a byte order mark, or is not UTF-8 text. Save it as UTF-8 "
+                + "without that mark. If your other nodes run with this very file, see docs/reference/security.md."
+        );
+        return Encoding.UTF8.GetString(key).Trim();
+    }
+
+    /// <summary>Returns whether an address stands for all addresses of this machine.</summary>
+    protected static bool IsWildcard(IPAddress address) =>
+        address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
+
+    /// <summary>Sets the defaults of a gateway, whose ports differ so that it can share a machine with a node.</summary>
+    protected void UseGatewayPorts()
+    {
+        Http.Port = 8080;
+        Https.Port = 8443;
+    }
 
     /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
     protected void Load(IConfiguration configuration)
     {
         SettingsBinder.Bind(configuration, Sections);
-        ReadClusterKey();
+        Security.ClusterKey = ReadClusterKey();
         if (Validate().FirstOrDefault() is { } problem)
         {
             throw new ConfigurationException($"Diststore:{problem}.");
@@ -248,7 +290,7 @@ public abstract record CommonSettings
 
         OpenCertificate();
         Local = LocalConfiguration.Read(configuration, Security, Warnings);
-        Configuration = new ConfigurationCopy(requiresTokens: Security.RequireTokens || Local.Tokens.Length > 0);
+        Configuration = new ConfigurationCopy(RequiresTokens);
         Descriptors = new FileDescriptors(
             FileDescriptors.ProcessLimit,
             ReservedDescriptors,
@@ -279,9 +321,10 @@ public abstract record CommonSettings
     /// </summary>
     protected virtual IEnumerable<string> Validate()
     {
-        if (!IPAddress.TryParse(Node.Address, out IPAddress? address))
+        IPAddress? address = HostAndPort.ParseAddress(Node.Address);
+        if (address is null)
         {
-            yield return "Node:Address takes an IP address";
+            yield return "Node:Address takes an IP address, without leading zeros";
         }
         else if (!HasClusterKey && !Security.AllowInsecure && !IPAddress.IsLoopback(address))
         {
@@ -297,7 +340,7 @@ public abstract record CommonSettings
                 + "addresses at once. Set one address of this machine";
         }
 
-        if (Http.AllowedHosts is { } hosts && !HttpOptions.AreValidHosts(hosts.ToString()))
+        if (Http.AllowedHosts is { } hosts && !HttpOptions.AreValidHosts(hosts))
         {
             yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
         }
@@ -306,13 +349,13 @@ public abstract record CommonSettings
             Security.PlainClients == PlainClients.Nowhere
             || Https.KeyFile is not null
             || Https.ClientCaFile is not null;
-        if (needsCertificate && Https.CertificateFile is null)
+        if (needsCertificate && !HasCertificate)
         {
             yield return "Https:CertificateFile is missing. "
                 + "Security:PlainClients=Nowhere and the other files of Https need it";
         }
 
-        if (Https.CertificateFile is not null && Https.KeyFile is null)
+        if (HasCertificate && Https.KeyFile is null)
         {
             yield return "Https:KeyFile is missing";
         }
@@ -322,7 +365,7 @@ public abstract record CommonSettings
             yield return "Redis:Port and Redis:LocalCachePort must differ";
         }
 
-        if (Redis.AnnouncedAddress is { } announced && !IsHostAndPort(announced))
+        if (Redis.AnnouncedAddress is { } announced && HostAndPort.TryParse(announced) is null)
         {
             yield return "Redis:AnnouncedAddress takes a host, or host:port";
         }
@@ -343,33 +386,8 @@ public abstract record CommonSettings
         }
     }
 
-    private static bool IsWildcard(IPAddress address) =>
-        address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
-
-    private static bool IsHostAndPort(string text) =>
-        Uri.TryCreate($"redis://{text}", UriKind.Absolute, out Uri? url)
-        && url.Port != 0
-        && text.Length > 0
-        && url.Authority.Equals(text, StringComparison.OrdinalIgnoreCase);
-
     // An access token consists of printable ASCII characters, without spaces.
     private static bool IsValidAccessToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
-
-    private void ReadClusterKey()
-    {
-        const string Setting = "Diststore:Security:ClusterKeyFile";
-        if (Security.ClusterKeyFile is null)
-        {
-            return;
-        }
-
-        if (HasClusterKey)
-        {
-            throw new ConfigurationException($"Diststore:Security:ClusterKey and {Setting} are both set. Remove one.");
-        }
-
-        Security.ClusterKey = ConfigFile.ReadSecret(Setting, Security.ClusterKeyFile, MaxKeyFileBytes, Warnings).Trim();
-    }
 
     private void OpenCertificate()
     {

@@ -31,10 +31,6 @@ public abstract class DaemonCommand : Command
         Options.Add(new HelpOption());
         Options.Add(new VersionOption { Action = new VersionAction(name) });
         WhereOption = AddFlag("--where", "Print the name and the URL that the settings give this process, and exit.");
-        ProbeOption = AddFlag(
-            "--probe",
-            "Try the cluster key at each node of Cluster:Join, print the results, and exit."
-        );
         _configOption = AddOption("--config", "FILE", "Read settings from a JSON file.");
         AddShortForm("--name", "NAME", "Node:Name");
         AddShortForm("--address", "ADDRESS", "Node:Address");
@@ -45,9 +41,6 @@ public abstract class DaemonCommand : Command
 
     /// <summary>The option that prints <see cref="CommonSettings.NameAndUrl"/>, for scripts.</summary>
     public Option<bool> WhereOption { get; }
-
-    /// <summary>The option that prints <see cref="CommonSettings.ProbeAsync"/>, for <c>diststore join</c>.</summary>
-    public Option<bool> ProbeOption { get; }
 
     /// <summary>Parses the arguments. An argument that begins with @ is a value, not a response file.</summary>
     public ParseResult ParseArguments(string[] arguments) =>

@@ -1,12 +1,13 @@
 using System.Text;
 using System.Text.Json;
+using Diststore.Core.Formats;
 using Diststore.Server.Access;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Server.Settings;
 
 /// <summary>Reads settings files: JSON with comments and trailing commas.</summary>
-internal static class ConfigFile
+public static class ConfigFile
 {
     // A file with every setting has about 10 KiB.
     private const int MaxBytes = 1 << 20;
@@ -14,14 +15,18 @@ internal static class ConfigFile
     /// <summary>Reads a file, which can be a pipe.</summary>
     /// <param name="source">The origin of the path, such as "--config". Errors begin with this text.</param>
     /// <param name="path">The file.</param>
-    public static IConfiguration Read(string source, string path)
+    internal static IConfiguration Read(string source, string path)
     {
         byte[] content = ReadBytes(source, path, MaxBytes, out _);
         return Parse(path, new MemoryStream(content));
     }
 
-    /// <summary>Returns the text of a file with secrets. Adds a warning if other users can read or change it.</summary>
-    public static string ReadSecret(string setting, string path, int maxBytes, List<string> warnings)
+    /// <summary>Returns the text of a file with tokens. Only its comments can have other characters than ASCII.</summary>
+    internal static string ReadSecret(string setting, string path, int maxBytes, List<string> warnings) =>
+        TextBytes.Decode(ReadSecretBytes(setting, path, maxBytes, warnings), Encoding.UTF8);
+
+    /// <summary>Reads a file with secrets. Adds a warning if other users can read or change it.</summary>
+    internal static byte[] ReadSecretBytes(string setting, string path, int maxBytes, List<string> warnings)
     {
         // This error omits the path, because an operator may have given the secret itself in place of a path.
         ConfigurationException.ThrowIf(
@@ -35,9 +40,11 @@ internal static class ConfigFile
             warnings.Add(SmallFile.Warning(setting, path));
         }
 
-        return Encoding.UTF8.GetString(content);
+        return content;
     }
 
+    /// <summary>Parses the content of a file. The path is only for errors.</summary>
+    /// <exception cref="ConfigurationException">The content is not valid JSON.</exception>
     public static IConfiguration Parse(string path, Stream json)
     {
         try

@@ -1,113 +1,127 @@
 using System.ComponentModel.DataAnnotations;
+using System.Globalization;
 using System.Reflection;
+using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Server.Settings;
 
-/// <summary>Binds the configuration to the options of each section, and validates their annotations.</summary>
-internal static class SettingsBinder
+/// <summary>
+/// Binds the configuration to the options of each section, and validates their annotations. .NET's binder is not used,
+/// because its errors can quote a secret, it appends to the default of a list, and it slows the start of each command.
+/// </summary>
+public static class SettingsBinder
 {
+    /// <summary>Sets and validates the options.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
     public static void Bind(IConfiguration configuration, IReadOnlyDictionary<string, object> sections)
     {
-        var settings = configuration
-            .GetSection("Diststore")
-            .AsEnumerable(makePathsRelative: true)
-            .Where(static setting => setting.Value is not null)
-            .OrderBy(static setting => setting.Key, StringComparer.OrdinalIgnoreCase);
-        foreach ((string name, string? value) in settings)
+        if (BindKnown(configuration, sections) is [var unknown, ..])
         {
-            BindSetting(name, value, sections);
+            throw new ConfigurationException($"There is no setting {unknown}. See docs/reference/settings.md.");
         }
 
         foreach ((string section, object options) in sections)
         {
             List<ValidationResult> errors = [];
-            if (
-                !Validator.TryValidateObject(
-                    options,
-                    new ValidationContext(options),
-                    errors,
-                    validateAllProperties: true
-                )
-            )
+            if (!Validator.TryValidateObject(options, new(options), errors, validateAllProperties: true))
             {
-                throw Invalid($"{section}:{errors[0].MemberNames.First()}", errors[0].ErrorMessage);
+                throw Invalid($"Diststore:{section}:{errors[0].MemberNames.First()}", errors[0].ErrorMessage);
             }
         }
     }
 
-    // Binds one setting at a time, so that an error has the setting's full name. The messages of .NET's binder lack
-    // that name, or quote the value, which can be a secret.
-    private static void BindSetting(string name, string? value, IReadOnlyDictionary<string, object> sections)
+    /// <summary>Sets the options without checking their ranges. Returns the names of the unknown settings.</summary>
+    /// <exception cref="ConfigurationException">A value does not have the form of its setting.</exception>
+    public static List<string> BindKnown(IConfiguration configuration, IReadOnlyDictionary<string, object> sections)
     {
-        // A name is "section:property", or "section:property:index" for an item of a list.
-        string[] segments = name.Split(':', 3);
-        string section = segments[0];
-        if (segments.Length < 2 || !sections.TryGetValue(section, out object? options))
+        const BindingFlags AnyCase = BindingFlags.Public | BindingFlags.Instance | BindingFlags.IgnoreCase;
+        List<string> unknown = [];
+        foreach (IConfigurationSection section in configuration.GetSection("Diststore").GetChildren())
         {
-            throw Unknown(name);
-        }
-
-        // A third segment must be the index of a list. .NET's binder would accept any text as an index, and would also
-        // set a member such as ByteSize.Bytes.
-        string property = segments[1];
-        if (segments.Length == 3 && !segments[2].All(char.IsAsciiDigit))
-        {
-            // Below Security, the third segment may be a misplaced secret. So the error leaves that segment out.
-            if (section.Equals("Security", StringComparison.OrdinalIgnoreCase))
+            if (section.Value is not null)
             {
-                throw Invalid($"{section}:{property}", "It has no settings below it.");
+                unknown.Add(section.Path);
             }
 
-            throw Unknown(name);
+            object? options = sections.GetValueOrDefault(section.Key);
+            foreach (IConfigurationSection setting in section.GetChildren().Where(ConfigurationExtensions.Exists))
+            {
+                if (options?.GetType().GetProperty(setting.Key, AnyCase) is { } property)
+                {
+                    property.SetValue(options, ValueOf(setting, property));
+                }
+                else
+                {
+                    unknown.Add(setting.Path);
+                }
+            }
         }
 
-        string nameInSection = name[(section.Length + 1)..];
+        return unknown;
+    }
+
+    private static object ValueOf(IConfigurationSection setting, PropertyInfo property)
+    {
         try
         {
-            IConfiguration setting = new ConfigurationBuilder()
-                .AddInMemoryCollection([new(nameInSection, value)])
-                .Build();
-            setting.Bind(options, static binder => binder.ErrorOnUnknownConfiguration = true);
-        }
-        catch (InvalidOperationException exception)
-        {
-            // The binder reports an unknown property without an inner exception. If a converter has failed, the
-            // converter's error is the inner exception.
-            throw exception.InnerException switch
+            IConfigurationSection[] items = [.. setting.GetChildren()];
+            if (items.Length == 0)
             {
-                null => Unknown(name),
-                ConfigurationException ofConverter => Invalid(name, ofConverter.Message),
-                _ => Invalid(name, DescribeValidValues(options, property)),
-            };
+                return Parse(setting.Value!, property);
+            }
+
+            // The errors leave out the names of the items, because such a name may be a misplaced secret.
+            bool areItems = items.All(static item => item.Value is not null && item.Key.All(char.IsAsciiDigit));
+            ConfigurationException.ThrowIf(
+                !areItems || property.PropertyType != typeof(CommaList),
+                "It has no settings below it."
+            );
+            ConfigurationException.ThrowIf(setting.Value is not null, "It is given both as a text and as items.");
+            CommaList list = [.. items.Select(static item => item.Value!)];
+            return list;
+        }
+        catch (ConfigurationException exception)
+        {
+            throw Invalid(setting.Path, exception.Message);
+        }
+        catch (Exception exception) when (exception is FormatException or OverflowException or ArgumentException)
+        {
+            throw Invalid(setting.Path, DescribeValidValues(property));
         }
     }
 
-    // Describes the values of a property whose type .NET's binder converts itself. Sizes and times have converters with
-    // their own messages.
-    private static string DescribeValidValues(object options, string propertyName)
+    private static object Parse(string text, PropertyInfo property)
     {
-        PropertyInfo[] properties = options.GetType().GetProperties();
-        PropertyInfo? property = Array.Find(properties, candidate =>
-            candidate.Name.Equals(propertyName, StringComparison.OrdinalIgnoreCase)
-        );
-        if (property?.PropertyType == typeof(bool))
+        // Any text is a valid key, and all nodes may have the same one with quotes.
+        Type type = property.PropertyType;
+        bool isKey = property.Name == nameof(SecurityOptions.ClusterKey);
+        if (!isKey && EnvFileRemains.Find(text, isVerbatim: type == typeof(string)) is { } problem)
         {
-            return "It takes true or false.";
+            throw new ConfigurationException(problem);
         }
 
-        if (property?.PropertyType == typeof(int) && property.GetCustomAttribute<RangeAttribute>() is { } range)
+        return type.Name switch
+        {
+            nameof(CommaList) => CommaList.Parse(text),
+            nameof(ByteSize) => ByteSize.Parse(text),
+            nameof(Duration) => Duration.Parse(text),
+            _ when type.IsEnum => Enum.Parse(type, text, ignoreCase: true),
+            _ => Convert.ChangeType(text, type, CultureInfo.InvariantCulture),
+        };
+    }
+
+    // Sizes and times have their own messages.
+    private static string DescribeValidValues(PropertyInfo property)
+    {
+        if (property.GetCustomAttribute<RangeAttribute>() is { } range)
         {
             return $"It takes a whole number from {range.Minimum} to {range.Maximum}.";
         }
 
-        return "See docs/reference/settings.md.";
+        return property.PropertyType == typeof(bool) ? "It takes true or false." : "See docs/reference/settings.md.";
     }
 
-    private static ConfigurationException Unknown(string name) =>
-        new($"There is no setting Diststore:{name}. See docs/reference/settings.md.");
-
-    private static ConfigurationException Invalid(string name, string? reason) =>
-        new($"Diststore:{name} is invalid. {reason}");
+    private static ConfigurationException Invalid(string path, string? reason) => new($"{path} is invalid. {reason}");
 }

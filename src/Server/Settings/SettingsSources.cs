@@ -10,14 +10,14 @@ internal static class SettingsSources
     public static IConfiguration Read(IConfiguration arguments, string? path)
     {
         RefuseMisspeltEnvironment();
-        var builder = new ConfigurationBuilder();
+        List<IConfiguration> sources = [];
         foreach (string folder in new[] { AppContext.BaseDirectory, Environment.CurrentDirectory })
         {
             // Unknown sections are allowed here, because other programs can share this file.
             string appSettings = Path.Combine(folder, "appsettings.json");
             if (File.Exists(appSettings))
             {
-                builder.AddInMemoryCollection(ValuesOf(ConfigFile.Read(source: "This program", appSettings)));
+                sources.Add(ConfigFile.Read(source: "This program", appSettings));
             }
         }
 
@@ -33,18 +33,33 @@ internal static class SettingsSources
                 );
             }
 
-            builder.AddInMemoryCollection(ValuesOf(file));
+            sources.Add(file);
         }
 
-        return builder.AddEnvironmentVariables().AddInMemoryCollection(ValuesOf(arguments)).Build();
+        return Merge([.. sources, new ConfigurationBuilder().AddEnvironmentVariables().Build(), arguments]);
     }
 
     public static bool IsKnownSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
 
-    // Returns all settings of a source, to copy them. AddConfiguration is not used, because it would skip empty values.
-    // An empty Security:Tokens would then leave the API open, instead of causing an error.
-    private static IEnumerable<KeyValuePair<string, string?>> ValuesOf(IConfiguration source) =>
-        source.AsEnumerable().Where(static setting => setting.Value is not null);
+    // Takes each setting whole from the last source that has it. AddConfiguration would merge the items of lists, so
+    // that a replaced token would stay valid. It would also skip an empty Security:Tokens, and leave the API open.
+    private static IConfiguration Merge(IEnumerable<IConfiguration> sources)
+    {
+        var values = sources
+            .Reverse()
+            .SelectMany(static source =>
+                source
+                    .AsEnumerable()
+                    .Where(static setting => setting.Value is not null)
+                    .GroupBy(static setting => WithoutIndex(setting.Key), StringComparer.OrdinalIgnoreCase)
+            )
+            .DistinctBy(static setting => setting.Key, StringComparer.OrdinalIgnoreCase)
+            .SelectMany(static setting => setting);
+        return new ConfigurationBuilder().AddInMemoryCollection(values).Build();
+    }
+
+    private static string? WithoutIndex(string path) =>
+        ConfigurationPath.GetSectionKey(path).All(char.IsAsciiDigit) ? ConfigurationPath.GetParentPath(path) : path;
 
     // Refuses variables such as Distore__Http__Port, whose first part only resembles "Diststore". Otherwise such a
     // setting, perhaps a secret, would silently be missing.

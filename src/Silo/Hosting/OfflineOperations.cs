@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text.Json;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
@@ -26,7 +24,6 @@ internal static class OfflineOperations
     public static async Task<string> RunAsync(OfflineRequest request, SiloSettings settings) =>
         request.Action switch
         {
-            OfflineAction.Verify => Verify(request.Argument),
             OfflineAction.GatewayKey => DeriveGatewayKey(request.Argument, settings),
             OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
             OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
@@ -167,7 +164,7 @@ internal static class OfflineOperations
         BackupInfo backup = ReadBackup(backupFile);
         string effect = storeExists ? "replaces the" : "creates a";
         return $"{backupFile} is a backup of the cluster '{backup.ClusterId}', made {backup.MadeAt.UtcDateTime:s}Z, "
-            + $"with {FormatCount(backup.Entries)} entries up to {backup.Applied}.\n"
+            + $"with {backup.Entries:N0} entries up to {backup.Applied}.\n"
             + $"This {effect} store in {settings.DataPath}.{content} Writes since the backup are lost.";
     }
 
@@ -176,7 +173,7 @@ internal static class OfflineOperations
         try
         {
             StoreState state = RocksStore.ReadState(settings.ToStoreOptions());
-            return $"It has {KeyCountText.Of(state.Entries)} and {FormatCount(state.LocalOnlyEntries)} local-only ones, "
+            return $"It has {KeyCountText.Of(state.Entries)} and {state.LocalOnlyEntries:N0} local-only ones, "
                 + $"and its log ends at {state.Last}.";
         }
         catch (StoreOpenException exception)
@@ -250,20 +247,6 @@ internal static class OfflineOperations
         }
     }
 
-    private static string Verify(string file)
-    {
-        BackupInfo found = ReadBackup(file);
-        var backup = new VerifiedBackup(
-            found.ClusterId,
-            found.Entries,
-            found.Bytes,
-            found.Applied.Sequence,
-            found.Applied.Epoch,
-            found.MadeAt
-        );
-        return JsonSerializer.Serialize(backup, OutputJson.Default.VerifiedBackup);
-    }
-
     private static BackupInfo ReadBackup(string file)
     {
         try
@@ -288,12 +271,11 @@ internal static class OfflineOperations
             using FileStream backup = File.OpenRead(file);
             DateTimeOffset now = TimeProvider.System.GetUtcNow();
             BackupInfo restored = RocksStore.Restore(backup, settings.ToStoreOptions(), fromCluster);
-            string entries = FormatCount(restored.Entries);
             bool isClockBehind = now < restored.MadeAt || StoreState.EpochAt(now) <= restored.Applied.Epoch;
             string warning = isClockBehind
                 ? " Warning: this machine's clock is behind the backup, so fencing tokens may go back."
                 : "";
-            return $"Restored {entries} entries up to {restored.Applied} from {file} into {settings.DataPath}."
+            return $"Restored {restored.Entries:N0} entries up to {restored.Applied} from {file} into {settings.DataPath}."
                 + warning;
         }
         catch (StoreOpenException exception)
@@ -319,8 +301,6 @@ internal static class OfflineOperations
             );
         }
     }
-
-    private static string FormatCount(long count) => count.ToString("N0", CultureInfo.InvariantCulture);
 
     private static bool IsFileError(Exception exception) =>
         exception is IOException or UnauthorizedAccessException or NotSupportedException or ArgumentException;

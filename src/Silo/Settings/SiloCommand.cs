@@ -26,9 +26,6 @@ internal sealed record StartupOptions(
 /// <summary>Operations that start no node: on a backup, on the voters, or on the data of a stopped node.</summary>
 internal enum OfflineAction
 {
-    /// <summary>Reads a backup completely.</summary>
-    Verify,
-
     /// <summary>Replaces the data of the cluster with a backup.</summary>
     Restore,
 
@@ -96,7 +93,6 @@ internal sealed class SiloCommand : DaemonCommand
         );
         _operationOptions = new()
         {
-            [OfflineAction.Verify] = AddOption("--verify", "FILE", "Read a backup completely and describe it as JSON."),
             [OfflineAction.Restore] = AddOption("--restore", "FILE", "Replace the data of the cluster with a backup."),
             [OfflineAction.Source] = AddOption("--source", "NODE", "Start a new cluster with the data of this node."),
             [OfflineAction.Empty] = AddFlag("--empty", "Delete the node's store, which then syncs from the others."),
@@ -134,16 +130,9 @@ internal sealed class SiloCommand : DaemonCommand
     /// <exception cref="ConfigurationException">An argument or a setting is unknown or invalid.</exception>
     public StartupOptions Read(ParseResult parsed)
     {
-        IConfiguration commandLineSettings = ReadArguments(parsed);
-        OfflineRequest? offline = ReadRequest(parsed);
-        if (offline is { Action: OfflineAction.Verify })
-        {
-            // Reading a backup does not depend on the settings of the node.
-            return new StartupOptions([new SiloSettings()], commandLineSettings, offline, Warning: null);
-        }
-
-        int? nodeCount = parsed.GetValue(_nodesOption) is { } text ? ParseNodeCount(text) : null;
         IConfiguration configuration = ReadConfiguration(parsed);
+        OfflineRequest? offline = ReadRequest(parsed);
+        int? nodeCount = parsed.GetValue(_nodesOption) is { } text ? ParseNodeCount(text) : null;
         IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(configuration, nodeCount);
         if (ChangesData(offline) && nodes.Count > 1)
         {

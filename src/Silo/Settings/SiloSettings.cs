@@ -8,6 +8,7 @@ using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 using Diststore.Silo.Configuration;
 using Diststore.Silo.Settings.Sections;
 using Diststore.Silo.Voters;
@@ -61,8 +62,7 @@ internal sealed record SiloSettings : CommonSettings
     public IReadOnlyList<string> ClusterKeys => Security.ClusterKey?.Split(',', StringSplitOptions.TrimEntries) ?? [];
 
     /// <summary>The identity that this node proves to the others; <see langword="null"/> without a key.</summary>
-    public PeerIdentity? Identity =>
-        HasClusterKey ? ClusterKey.IdentityOf(ClusterKeys[0], PeerRole.Node, Node.Name) : null;
+    public PeerIdentity? Identity => ClusterKey.ParseSetting(Security.ClusterKey, PeerRole.Node, Node.Name);
 
     private CommandLimits? LargeLimits => CommandLimits.Large(Redis.MaxCommandTime.Value, Redis.MaxCommandBytes.Bytes);
 
@@ -70,6 +70,9 @@ internal sealed record SiloSettings : CommonSettings
     /// True if <c>Http:Port</c> was given as 0. Such a node is alone in its cluster, so it opens no UDP sockets.
     /// </summary>
     public bool TakesFreePorts { get; private set; }
+
+    /// <summary>The ports on which the node listens.</summary>
+    public IEnumerable<ListeningPort> Ports => ListeningPort.OfNode(this, Silo, Cluster);
 
     /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
     public IPEndPoint? Group => Multicast.Enabled ? new(IPAddress.Parse(Multicast.Group), Multicast.Port) : null;
@@ -211,7 +214,7 @@ internal sealed record SiloSettings : CommonSettings
     {
         if (ParseIPv4(Node.Address) is not { } address || address.Equals(IPAddress.Any))
         {
-            yield return "Node:Address takes the IPv4 address of this machine that other nodes can reach";
+            yield return "Node:Address takes the IPv4 address of this machine that other nodes can reach, without leading zeros";
         }
 
         if (!IsMulticastAddress(Multicast.Group))
@@ -244,7 +247,7 @@ internal sealed record SiloSettings : CommonSettings
             yield return "Masters:Eligible=false needs Cluster:Join. Otherwise no node could become a master";
         }
 
-        if (Security.ClusterKey is { } keys && !ClusterKey.TryParse(keys, out _))
+        if (HasClusterKey && Identity is null)
         {
             yield return "Security:ClusterKey, or the file of Diststore:Security:ClusterKeyFile, takes "
                 + ClusterKey.Format;
@@ -262,12 +265,7 @@ internal sealed record SiloSettings : CommonSettings
         return firstByte is >= 224 and <= 239;
     }
 
-    private static IPAddress? ParseIPv4(string text)
-    {
-        // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
-        bool hasFourParts = text.Count('.') == 3 && !text.Contains(':');
-        return hasFourParts && IPAddress.TryParse(text, out IPAddress? address) ? address : null;
-    }
+    private static IPAddress? ParseIPv4(string text) => text.Contains(':') ? null : HostAndPort.ParseAddress(text);
 
     // Returns the settings of one of several nodes. Their ports are consecutive.
     private SiloSettings ForNode(string name, int index) =>
@@ -294,28 +292,7 @@ internal sealed record SiloSettings : CommonSettings
     // beyond the highest port, or overlaps the range of another setting.
     private void CheckPorts(int nodeCount)
     {
-        List<(string Name, int Port)> ports =
-        [
-            ("Http:Port", Http.Port),
-            ("Silo:Port", Silo.Port),
-            ("Silo:GatewayPort", Silo.GatewayPort),
-            .. RedisPorts,
-        ];
-        if (Certificate is not null)
-        {
-            ports.Add(("Https:Port", Https.Port));
-        }
-
-        if (Http.HealthPort != 0)
-        {
-            ports.Add(("Http:HealthPort", Http.HealthPort));
-        }
-
-        if (Cluster.Join.Count > 0)
-        {
-            ports.Add(("Cluster:Port", Cluster.Port));
-        }
-
+        (string, int)[] ports = [.. Ports.Select(static port => (port.Setting, port.Number))];
         foreach ((string name, int port) in ports)
         {
             if (port + nodeCount - 1 > IPEndPoint.MaxPort)

@@ -5,6 +5,7 @@ using Diststore.Server.Connections.Cluster;
 using Diststore.Server.Hosting;
 using Diststore.Server.Settings;
 using Diststore.Server.Settings.Cluster;
+using Diststore.Server.Settings.Values;
 using Diststore.Silo.Configuration;
 
 namespace Diststore.Silo.Voters;
@@ -61,6 +62,10 @@ public sealed class VoterOperator : IDisposable
     public async Task<string> RunAsync(string request)
     {
         string[] words = request.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        ConfigurationException.ThrowIf(
+            words.Skip(1).Any(static host => HostAndPort.TryParse(host) is null),
+            "Name each voter as in Cluster:Join: as host or host:port."
+        );
         string[] hosts = [.. words.Skip(1).Select(_options.WithPort).Distinct()];
         return await ExplainFailureAsync(async () =>
         {
@@ -210,7 +215,7 @@ public sealed class VoterOperator : IDisposable
             .Concat(repliesOfOtherVoters)
             .Select(reply => ToListedVoter(voters, address: reply.Key, info: reply.Value))
             .DistinctBy(static voter => voter.Address);
-        return JsonSerializer.Serialize(new VoterList(listed), OutputJson.Default.VoterList);
+        return JsonSerializer.Serialize(new VoterList([.. listed]), OutputJson.Default.VoterList);
     }
 
     private static ListedVoter ToListedVoter(VoterSet? voters, string address, VoterInfo? info)

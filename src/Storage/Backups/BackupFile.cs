@@ -83,7 +83,7 @@ internal static class BackupFile
     /// </summary>
     public sealed class Reader(Stream file) : IDisposable
     {
-        private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        private readonly BackupChecksum _checksum = new();
         private byte[] _lastKey = [];
 
         public long Bytes { get; private set; }
@@ -134,9 +134,8 @@ internal static class BackupFile
             bool isEndOfEntries = keyLength == 0;
             if (isEndOfEntries)
             {
-                byte[] computedChecksum = _hash.GetHashAndReset();
-                byte[] storedChecksum = ReadBytes(computedChecksum.Length);
-                if (!storedChecksum.AsSpan().SequenceEqual(computedChecksum))
+                ReadBytes(SHA256.HashSizeInBytes);
+                if (!_checksum.IsComplete())
                 {
                     throw new InvalidDataException("it is damaged: its checksum does not match");
                 }
@@ -165,7 +164,7 @@ internal static class BackupFile
             }
         }
 
-        public void Dispose() => _hash.Dispose();
+        public void Dispose() => _checksum.Dispose();
 
         private static InvalidDataException Damaged(Exception? cause = null) => new("it is damaged", cause);
 
@@ -200,7 +199,7 @@ internal static class BackupFile
             }
 
             Bytes += count;
-            _hash.AppendData(bytes);
+            _checksum.Append(bytes);
             return bytes;
         }
     }

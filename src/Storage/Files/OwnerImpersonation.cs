@@ -70,9 +70,16 @@ public static partial class OwnerImpersonation
             existing = Path.GetDirectoryName(existing)!;
         }
 
-        FileStatus owner = FileStatus.Of(existing);
-        RejectLinksOfOtherUsers(existing, owner.User);
-        return owner;
+        try
+        {
+            FileStatus owner = FileStatus.Of(existing);
+            RejectLinksOfOtherUsers(existing, owner.User);
+            return owner;
+        }
+        catch (IOException exception)
+        {
+            throw Unusable(path, $"has an owner that cannot be determined: {exception.Message}");
+        }
     }
 
     // Throws if a part of the path is a symbolic link that belongs neither to root nor to `owner`. Checks the path of

@@ -3,6 +3,7 @@ using Diststore.Cli.Invocation;
 using Diststore.Cli.Operating;
 using Diststore.Cli.Setup;
 using Diststore.Core.Model;
+using Diststore.Storage.Files;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -108,7 +109,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Task<byte[]> read = Task.Run(() => File.ReadAllBytes(pipe)); // blocks until the other end is open
         Assert.Equal(0, (await BackUpAsync("pipe", "--overwrite")).Code);
         Assert.Equal(42, (await read).Length);
-        Assert.False(FileType.IsRegular(pipe));
+        Assert.False(FileStatus.Of(pipe).IsRegular);
 
         string disk = Directory.CreateDirectory(_folder["disk"]).FullName;
         File.CreateSymbolicLink(_folder["last"], Path.Combine(disk, "a.backup"));
@@ -304,59 +305,34 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Empty(Files());
     }
 
-    [SkippableFact]
-    public async Task A_file_is_read_by_the_daemon_which_says_what_is_in_it()
+    [Fact]
+    public async Task A_backup_is_verified_and_described()
     {
-        using var daemon = new FakeDaemon();
-        string whole = _folder["whole"];
-        await File.WriteAllTextAsync(whole, FakeDaemon.Whole);
-        CliRun run = await daemon.Around().RunAsync("backup", "--verify", whole);
+        string whole = FrozenFiles.PathOf("primary.backup", FrozenFiles.FirstRelease);
+        CliRun run = await new Surroundings().RunAsync("backup", "--verify", whole);
         Assert.Equal(
             (
                 0,
-                $"{whole} is a backup of the cluster main, made 2030-01-02T03:04:05Z: 1,234 entries up to 3-51, 5.60 MB.\n",
+                $"{whole} is a backup of the cluster frozen, made 2026-01-02T03:04:05Z: 24 entries up to 1-573, 71.7 kB.\n",
                 ""
             ),
             (run.Code, run.Output, run.Error)
         );
+
+        byte[] bytes = await File.ReadAllBytesAsync(whole);
+        run = await CliRun.OfAsync(bytes, canAsk: false, "backup", "-", "--verify", "-o", "json");
         Assert.Equal(
-            $"{FakeDaemon.Content}\n",
-            (await daemon.Around().RunAsync("backup", whole, "--verify", "-o", "json")).Output
+            """{"cluster":"frozen","entries":24,"bytes":71679,"sequence":573,"epoch":1,"madeAt":"2026-01-02T03:04:05.000Z"}"""
+                + "\n",
+            run.Output
         );
 
-        string damaged = _folder["damaged"];
-        await File.WriteAllTextAsync(damaged, "?");
-        run = await daemon.Around().RunAsync("backup", "--verify", damaged);
+        run = await CliRun.OfAsync(bytes[..^1], canAsk: false, "backup", "-", "--verify");
         Assert.Equal(
-            (1, "", $"diststore: {damaged} is damaged: it ends too early\n"),
+            (1, "", "diststore: - is not a complete backup: it ends too early\n"),
             (run.Code, run.Output, run.Error)
         );
-        Assert.Equal(6, (await daemon.Around().RunAsync("backup", "--verify", _folder["none"])).Code);
-        run = await new Surroundings().RunAsync("backup", "--verify", whole);
-        Assert.Equal(
-            (6, "diststore: diststored is neither next to this program nor on the PATH; set DISTSTORED to its path\n"),
-            (run.Code, run.Error)
-        );
-        Assert.Equal(
-            0,
-            (
-                await new Surroundings { Environment = { ["PATH"] = $"/none:{daemon.Folder}" } }.RunAsync(
-                    "backup",
-                    "--verify",
-                    whole
-                )
-            ).Code
-        );
-        Assert.Equal(
-            6,
-            (
-                await new Surroundings { Environment = { ["DISTSTORED"] = whole } }.RunAsync(
-                    "backup",
-                    "--verify",
-                    whole
-                )
-            ).Code
-        );
+        Assert.Equal(6, (await new Surroundings().RunAsync("backup", "--verify", _folder["none"])).Code);
     }
 
     [Theory]
@@ -390,8 +366,8 @@ public sealed class BackupCommandTests : IAsyncLifetime
         NodeStatus local = healthy.Nodes[0] with { ReserveBytes = reserveBytes };
         _server.Store.Status = () => healthy with { Nodes = [local, .. healthy.Nodes.Skip(1)] };
         var folder = new TempDirectory();
-        SettingsText settings = new SettingsText("{}").With("Node:Name", "a").With("Data:Path", dataPath);
-        File.WriteAllText(folder["diststore.json"], settings.Text);
+        var settings = new ServerSettings(folder["diststore.json"], isGateway: false, "{}");
+        File.WriteAllText(settings.Path, settings.With("Node:Name", "a").With("Data:Path", dataPath).Text);
         return folder;
     }
 

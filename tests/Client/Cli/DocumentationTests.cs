@@ -134,7 +134,7 @@ public sealed partial class DocumentationTests
             File.Delete(file);
             if (!Has(text, "diststore backup") || Has(text, "--verify"))
             {
-                await File.WriteAllTextAsync(file, FakeDaemon.Whole);
+                File.Copy(FrozenFiles.PathOf("primary.backup"), file);
             }
         }
 

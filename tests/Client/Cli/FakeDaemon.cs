@@ -5,10 +5,6 @@ namespace Diststore.Client.Tests.Cli;
 /// <summary>A fake <c>diststored</c>, which writes down what it is asked for.</summary>
 internal sealed class FakeDaemon : IDisposable
 {
-    public const string Whole = "whole";
-    public const string Content =
-        """{"cluster":"main","entries":1234,"bytes":5600000,"sequence":51,"epoch":3,"madeAt":"2030-01-02T03:04:05+00:00"}""";
-
     private const string Script = """
         #!/bin/sh
         here=$(dirname "$0")
@@ -25,21 +21,6 @@ internal sealed class FakeDaemon : IDisposable
             fi
 
             echo '{"voters":[{"address":"a:1","role":"voter","answers":true},{"address":"b:1","role":"none","answers":false}]}'
-            exit 0
-        fi
-
-        case $1:$3 in
-            *:--probe) cat "$here/probed" 2>/dev/null; exit 0 ;;
-            --gateway-key:*) echo "gateway:$2:$(echo "$Diststore__Security__ClusterKey" | cksum)"; exit 0 ;;
-        esac
-
-        if [ "$1" = --verify ]; then
-            if [ "$(cat "$2")" != whole ]; then
-                echo "$2 is damaged: it ends too early." >&2
-                exit 1
-            fi
-
-            echo '{"cluster":"main","entries":1234,"bytes":5600000,"sequence":51,"epoch":3,"madeAt":"2030-01-02T03:04:05+00:00"}'
             exit 0
         fi
 
@@ -75,9 +56,6 @@ internal sealed class FakeDaemon : IDisposable
 
     /// <summary>Lets the next requests show a voter that does not answer.</summary>
     public void LoseVoter() => File.WriteAllText(Path.Combine(Folder, "lost"), "");
-
-    /// <summary>Sets the output of <c>--probe</c>.</summary>
-    public void Probes(params string[] lines) => File.WriteAllLines(Path.Combine(Folder, "probed"), lines);
 
     public Surroundings Around(string? typed = null) =>
         new() { Typed = typed, Environment = { ["DISTSTORED"] = Program, ["DISTSTORE_GATEWAY"] = Program } };

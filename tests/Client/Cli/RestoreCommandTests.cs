@@ -35,6 +35,22 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     [SkippableFact]
+    public async Task The_daemon_is_found_on_the_PATH_or_by_its_variable()
+    {
+        string[] line = ["restore", "--empty", "--yes"];
+        CliRun run = await new Surroundings().RunAsync(line);
+        Assert.Equal(
+            (6, "diststore: diststored is neither next to this program nor on the PATH; set DISTSTORED to its path\n"),
+            (run.Code, run.Error)
+        );
+
+        var onPath = new Surroundings { Environment = { ["PATH"] = $"/none:{_daemon.Folder}" } };
+        Assert.Equal(0, (await onPath.RunAsync(line)).Code);
+        var misnamed = new Surroundings { Environment = { ["DISTSTORED"] = Path.Combine(_daemon.Folder, "asked") } };
+        Assert.Equal(6, (await misnamed.RunAsync(line)).Code);
+    }
+
+    [SkippableFact]
     public async Task A_refusal_of_the_daemon_is_the_error()
     {
         _daemon.Refuse();

@@ -6,6 +6,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Cli.Setup;
+using Diststore.Server.Connections.Cluster;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
@@ -59,7 +60,7 @@ public sealed class SetupCommandTests : IDisposable
             Assert.Equal(Read("a", "ca.pem"), Read(machine, "ca.pem"));
             Assert.True(File.GetUnixFileMode(PathOf(machine, "ca.pem")).HasFlag(UnixFileMode.OtherRead));
             Assert.True(SettingsOf(machine).RequiresTls);
-            Assert.Equal("true", SettingsOf(machine).Text["Security:RequireTokens"], ignoreCase: true);
+            Assert.True(SettingsOf(machine).Security.RequireTokens);
             Assert.False(File.Exists(PathOf(machine, "secrets/tokens")));
         }
 
@@ -109,7 +110,7 @@ public sealed class SetupCommandTests : IDisposable
         string line = JoinFile.ForNewCluster([A, B, C]).ToLine();
         CliRun run = await RunAsync("b", "", "join", line);
         Assert.Equal("diststore: the join file does not exist; name a file, or - for standard input\n", run.Error);
-        await FailAsync("b", "", "this is not a join file", "join", "/dev/zero");
+        await FailAsync("b", "", "the join file has more than", "join", "/dev/zero");
     }
 
     [SkippableFact]
@@ -195,18 +196,22 @@ public sealed class SetupCommandTests : IDisposable
     {
         await InitAsync();
         string file = await JoinFileAsync();
-        Daemon.Probes($"{A}:12111 other-key", $"{B}:12111 refused", $"{C}:12111 silent");
-        CliRun run = await RunAsync("b", JoinFile.ForNewCluster([A, B, C]).ToLine(), "join", "-", "--address", B);
+        string key = JoinFile.Parse(file).ClusterKey;
+        Task<CliRun> JoinAsync() => RunAsync("b", file, "join", "-", "--address", B);
+
+        CliRun run = await WithVoterAsync(A, JoinFile.NewSecret(), Release.CurrentProtocol, JoinAsync);
         Assert.Equal(ExitCode.Refused, run.Code);
+        Assert.Contains($"the cluster at {A} has another key", run.Error, StringComparison.Ordinal);
         Assert.Empty(Directory.GetFiles(PathOf("b"), "*.json*"));
 
-        Daemon.Probes($"{A}:12111 other-protocol");
-        run = await RunAsync("b", file, "join", "-", "--address", B);
+        run = await WithVoterAsync(A, key, protocol: 1, JoinAsync);
         Assert.Contains("Install its release", run.Error, StringComparison.Ordinal);
         Assert.Empty(Directory.GetFiles(PathOf("b"), "*.json*"));
 
-        Daemon.Probes($"{A}:12111 answers", $"{B}:12111 refused", $"{C}:12111 other-key");
-        await SucceedAsync("b", file, "join", "-", "--address", B);
+        run = await WithVoterAsync(A, key, Release.CurrentProtocol, () =>
+            WithVoterAsync(C, JoinFile.NewSecret(), Release.CurrentProtocol, JoinAsync)
+        );
+        Assert.True(run.Code == 0, run.Error);
         Assert.Equal(Read("a", "secrets/cluster-key"), Read("b", "secrets/cluster-key"));
     }
 
@@ -292,7 +297,7 @@ public sealed class SetupCommandTests : IDisposable
         string oldLine = Read("a", "secrets/tokens");
         await using TestServer node = await TestServer.StartAsync(options => options.UseTokens(oldLine));
         ServerSettings settings = SettingsOf("a").With("Node:Address", "127.0.0.1").With("Http:Port", $"{node.Port}");
-        await File.WriteAllTextAsync(settings.Path, settings.Text.Text);
+        await File.WriteAllTextAsync(settings.Path, settings.Text);
         Assert.DoesNotContain("admin token", (await SucceedAsync("a", old, "join", "-")).Error);
 
         // The node has not heard of the next token yet, as right after "token recover".
@@ -314,13 +319,13 @@ public sealed class SetupCommandTests : IDisposable
     [Theory]
     [InlineData("""{ "diststore": { "Cluster": { "Join": ["a", /* 2 */ "b"], }, }, }""", "a,b")]
     [InlineData("""/* ü */ { "Diststore:Cluster:Join": "a" }""", "a")]
-    [InlineData("""{ "Diststore": { "Node": { "Name": "Join" } } }""", null)]
-    [InlineData("{}", null)]
-    public void Settings_that_were_written_by_hand_are_read_and_changed(string json, string? join)
+    [InlineData("""{ "Diststore": { "Node": { "Name": "Join" } } }""", "")]
+    [InlineData("{}", "")]
+    public void Settings_that_were_written_by_hand_are_read_and_changed(string json, string join)
     {
-        var text = new SettingsText(json);
-        Assert.Equal(join, text["Cluster:Join"]);
-        Assert.Equal("c", text.With("Cluster:Join", "c")["Cluster:Join"]);
+        var settings = new ServerSettings("diststore.json", isGateway: false, json);
+        Assert.Equal(join, string.Join(',', settings.Join));
+        Assert.Equal("c", Assert.Single(settings.With("Cluster:Join", "c").Join));
     }
 
     [SkippableFact]
@@ -417,13 +422,30 @@ public sealed class SetupCommandTests : IDisposable
     {
         await SucceedAsync("a", "", "init", A, "--no-tls");
         await SucceedAsync("b", await JoinFileAsync(), "join", "-", "--address", B, "--full-node");
-        Assert.Equal("Anywhere", SettingsOf("b").Text["Security:PlainClients"]);
+        Assert.Equal("Anywhere", SettingsOf("b")["Security:PlainClients"]);
         Assert.Equal([$"http://{B}:8181", $"http://{A}:8181"], SettingsOf("b").Urls);
+    }
+
+    private static async Task<CliRun> WithVoterAsync(
+        string address,
+        string key,
+        ushort protocol,
+        Func<Task<CliRun>> run
+    )
+    {
+        using var listener = new TcpListener(IPAddress.Parse(address), 12111);
+        listener.Start();
+        using var stop = new CancellationTokenSource();
+        Task serving = GuardedPort.ServeAsync(listener, key, protocol, stop.Token);
+        CliRun result = await run();
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => serving);
+        return result;
     }
 
     private void AssertCertified(string machine, params string[] hosts)
     {
-        using var certificate = X509Certificate2.CreateFromPemFile(SettingsOf(machine).Text["Https:CertificateFile"]!);
+        using var certificate = X509Certificate2.CreateFromPemFile(SettingsOf(machine).Https.CertificateFile!);
         using var chain = new X509Chain();
         chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
         chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;

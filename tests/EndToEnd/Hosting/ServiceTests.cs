@@ -95,7 +95,8 @@ public sealed class ServiceTests
         string file = Path.Combine(directory.Path, "backup");
         await File.WriteAllBytesAsync(file, backup);
 
-        (int exit, string output) = await node.RunAsync(Eventually.Timeout, "--verify", file);
+        string[] verify = [.. Programs.Cli, "backup", "--verify", file, "-o", "json"];
+        (int exit, string output) = await ChildProcess.RunAsync(directory.Path, verify);
         Assert.True(exit == 0, output);
         JsonElement found = JsonDocument.Parse(output).RootElement;
         Assert.Equal(
@@ -110,12 +111,13 @@ public sealed class ServiceTests
 
         backup[^40] ^= 1;
         await File.WriteAllBytesAsync(file, backup);
-        (exit, output) = await node.RunAsync(Eventually.Timeout, "--verify", file);
+        (exit, output) = await ChildProcess.RunAsync(directory.Path, verify);
         Assert.True(
-            exit == 1 && output.StartsWith($"{file} is not a complete backup: it ", StringComparison.Ordinal),
+            exit == 1
+                && output.StartsWith($"diststore: {file} is not a complete backup: it ", StringComparison.Ordinal),
             output
         );
-        Assert.DoesNotContain('\n', output);
+        Assert.DoesNotContain('\n', output.TrimEnd());
     }
 
     [Fact, Trait("Category", "long")]

@@ -60,10 +60,7 @@ public sealed class SetupTests : IDisposable
         Assert.Equal(3, (await RunAsync("b", "diststore voters")).Split("  voter  answers").Length - 1);
 
         _servers[0].Pause();
-        Assert.StartsWith(
-            "127.3.2.1:12111 silent\n",
-            await RunAsync("b", "$DISTSTORED --config b/diststore.json --probe")
-        );
+        Assert.Contains("127.3.2.1  silent", await RunAsync("b", "diststore init"));
         _servers[0].Kill();
         Assert.EndsWith(
             "hello",

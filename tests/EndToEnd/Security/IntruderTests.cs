@@ -59,7 +59,7 @@ public sealed class IntruderTests
 
         using IHost client = await ConnectAsync(
             cluster,
-            ClusterKey.ParseGatewaySetting(ClusterKey.GatewayKey([ProcessCluster.Key], "intruder"), "")
+            ClusterKey.ParseSetting(ClusterKey.GatewayKey([ProcessCluster.Key], "intruder"), PeerRole.Gateway, "")
         );
         await AttackAsync(client.Services.GetRequiredService<IClusterClient>(), cluster);
         await cluster[2].Http.PostUntilDoneAsync("key", "2", cluster.Tails);

@@ -14,8 +14,9 @@ public sealed class HandshakeTests
     private const string OtherKey = "the key of others";
 
     private static readonly PeerIdentity Node = ClusterKey.IdentityOf(Key, PeerRole.Node, "a");
-    private static readonly PeerIdentity Gateway = ClusterKey.ParseGatewaySetting(
+    private static readonly PeerIdentity Gateway = ClusterKey.ParseSetting(
         ClusterKey.GatewayKey([Key], "web"),
+        PeerRole.Gateway,
         "ignored"
     )!;
     private static readonly Release Own = new(Protocol: 1, "0.3.0+0123456789ab");
@@ -59,7 +60,7 @@ public sealed class HandshakeTests
                     Context
                 )
             );
-            PeerIdentity gateway = ClusterKey.ParseGatewaySetting(ClusterKey.GatewayKey(before, "web"), "")!;
+            PeerIdentity gateway = ClusterKey.ParseSetting(ClusterKey.GatewayKey(before, "web"), PeerRole.Gateway, "")!;
             Assert.Equal("web", await ConnectAsync(ClusterPort.Gateway, gateway, after, Context));
         }
     }
@@ -239,7 +240,7 @@ public sealed class HandshakeTests
     [InlineData("gateway:web:?", null)]
     [InlineData("short", null)]
     public void A_gateway_takes_its_own_key_or_the_cluster_key(string value, string? name) =>
-        Assert.Equal(name, ClusterKey.ParseGatewaySetting(value, "me")?.Name);
+        Assert.Equal(name, ClusterKey.ParseSetting(value, PeerRole.Gateway, "me")?.Name);
 
     // Returns the name that the server saw. If both ends fail, throws the server's exception.
     private static async Task<string> ConnectAsync(

@@ -2,6 +2,7 @@ using System.Net;
 using Diststore.Core.Model.Entries;
 using Diststore.HttpApi.Settings;
 using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.HttpApi;
@@ -94,7 +95,7 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("http://a", false)]
     [InlineData("a b", false)]
     public void A_list_of_hosts_is_checked(string text, bool isGood) =>
-        Assert.Equal(isGood, HttpOptions.AreValidHosts(text));
+        Assert.Equal(isGood, HttpOptions.AreValidHosts(CommaList.Parse(text)));
 
     [Theory]
     [InlineData("Sec-Fetch-Site: cross-site", 403)]

@@ -54,22 +54,23 @@ public static class ClusterKey
     }
 
     /// <summary>
-    /// Parses the setting of a gateway. The setting has one or two gateway keys, or else one or two cluster keys.
-    /// Returns the gateway's identity for the first key, or <see langword="null"/> if the value is invalid.
+    /// Returns the identity for the first key of a setting, or <see langword="null"/> if that is missing or invalid.
+    /// The setting has one or two cluster keys. That of a gateway may have gateway keys instead.
     /// </summary>
     /// <param name="value">The setting.</param>
-    /// <param name="name">The gateway's name. It is needed only to derive the gateway's key from a cluster key.</param>
-    public static PeerIdentity? ParseGatewaySetting(string value, string name)
+    /// <param name="role">The role of the process.</param>
+    /// <param name="name">The name of the process. A gateway key has a name of its own.</param>
+    public static PeerIdentity? ParseSetting(string? value, PeerRole role, string name)
     {
-        if (TryParse(value, out IReadOnlyList<string> keys))
+        if (TryParse(value ?? "", out IReadOnlyList<string> keys))
         {
-            return IdentityOf(keys[0], PeerRole.Gateway, name);
+            return IdentityOf(keys[0], role, name);
         }
 
         // The value has no valid cluster keys, so it must have gateway keys. TryParse fills "keys" even if it returns
         // false.
         PeerIdentity?[] identities = [.. keys.Select(ParseGatewayKey)];
-        bool isValid = keys.Count <= MaxKeys && !identities.Contains(null);
+        bool isValid = role == PeerRole.Gateway && keys.Count <= MaxKeys && !identities.Contains(null);
         return isValid ? identities[0] : null;
     }
 

@@ -1,50 +1,54 @@
 using System.Net;
 using System.Net.Sockets;
+using Diststore.Server.Settings.Values;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
+using static Diststore.Server.Connections.Cluster.ProbeResult;
 
 namespace Diststore.Server.Connections.Cluster;
 
-/// <summary>Tries the key of this process at other nodes, for the option <c>--probe</c>.</summary>
+/// <summary>The reaction of a node to a <see cref="ClusterProbe"/>.</summary>
+public enum ProbeResult
+{
+    /// <summary>The node has not answered in time.</summary>
+    Silent,
+
+    /// <summary>The node has accepted the key.</summary>
+    Answers,
+
+    /// <summary>The port is closed.</summary>
+    Refused,
+
+    /// <summary>The node has another key.</summary>
+    OtherKey,
+
+    /// <summary>The node has the same key, but runs a release with another protocol.</summary>
+    OtherProtocol,
+}
+
+/// <summary>Tries a key at nodes, for the commands <c>init</c> and <c>join</c>.</summary>
 /// <param name="clusterId">The name of the cluster.</param>
 /// <param name="release">The software of this process.</param>
 /// <param name="port">The kind of port that the nodes are asked at.</param>
 /// <param name="identity">The identity of this process.</param>
 public sealed class ClusterProbe(string clusterId, Release release, ClusterPort port, PeerIdentity identity)
 {
-    // The results. The command diststore reads these words.
-    private const string Answers = "answers";
-    private const string Refused = "refused"; // the port is closed
-    private const string Silent = "silent";
-    private const string OtherKey = "other-key";
-    private const string OtherProtocol = "other-protocol";
-
     // One failed handshake proves nothing: on a busy machine, the first one of a new process can miss its timeout.
     private const int MaxHandshakes = 3;
 
-    /// <summary>Returns a line for each address: the address, a space, and the result.</summary>
-    /// <param name="addresses">The nodes, each as <c>host:port</c>.</param>
-    public async Task<string> RunAsync(IEnumerable<string> addresses)
+    /// <summary>Connects to a node, and closes the connection after the handshake.</summary>
+    public async Task<ProbeResult> RunAsync(HostAndPort node)
     {
-        string[] lines = await Task.WhenAll(
-            addresses.Select(async address => $"{address} {await ProbeAsync(address)}")
-        );
-        return string.Join('\n', lines);
-    }
-
-    private async Task<string> ProbeAsync(string address)
-    {
-        var url = new Uri($"tcp://{address}");
-        string result = Silent;
+        ProbeResult result = Silent;
         for (int handshakes = 0; handshakes < MaxHandshakes && result != Answers; handshakes++)
         {
             using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
             using var timeout = new CancellationTokenSource(ConnectionGuard.Timeout, TimeProvider.System);
             try
             {
-                await socket.ConnectAsync(new DnsEndPoint(url.IdnHost, url.Port), timeout.Token);
+                await socket.ConnectAsync(new DnsEndPoint(node.Host, node.Port), timeout.Token);
             }
             catch (Exception exception) when (exception is SocketException or OperationCanceledException)
             {
@@ -66,7 +70,7 @@ public sealed class ClusterProbe(string clusterId, Release release, ClusterPort 
         return result;
     }
 
-    private async Task<string> ShakeHandsAsync(Socket socket)
+    private async Task<ProbeResult> ShakeHandsAsync(Socket socket)
     {
         await using ServiceProvider services = new ServiceCollection().AddLogging().BuildServiceProvider();
         var builder = new ConnectionBuilder(services);

@@ -29,25 +29,10 @@ public sealed record HttpOptions
     /// <default>on loopback: localhost and Node:Name; else any</default>
     public CommaList? AllowedHosts { get; set; }
 
-    /// <summary>Accepts up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
-    internal static bool AreValidHosts(string text)
-    {
-        string[] parts = text.Split(',', StringSplitOptions.TrimEntries);
-        if (parts is [AnyHost])
-        {
-            return true;
-        }
+    /// <summary>Accepts up to 64 names or addresses, or <see cref="AnyHost"/>.</summary>
+    internal static bool AreValidHosts(CommaList hosts) =>
+        hosts is [AnyHost] || (hosts.Count is > 0 and <= MaxHosts && hosts.TrueForAll(IsHost));
 
-        return parts.Length <= MaxHosts && parts.All(IsHost);
-    }
-
-    private static bool IsHost(string host)
-    {
-        bool isAddress = IPAddress.TryParse(host.Trim('[', ']'), out _);
-        bool isName = host.Length > 0 && host.All(IsHostNameCharacter);
-        return isAddress || isName;
-    }
-
-    private static bool IsHostNameCharacter(char character) =>
-        char.IsAsciiLetterOrDigit(character) || character is '.' or '-' or '_';
+    private static bool IsHost(string host) =>
+        HostAndPort.ParseAddress(host) is not null || HostAndPort.TryParse(host) is { Port: 0 };
 }

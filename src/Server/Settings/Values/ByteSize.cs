@@ -32,21 +32,20 @@ public readonly record struct ByteSize(long Bytes) : IComparable
         return $"{bytes >> shift} {name}".TrimEnd();
     }
 
-    private sealed class Converter : TextConverter
+    /// <exception cref="ConfigurationException">The text is invalid. The message does not quote it.</exception>
+    internal static ByteSize Parse(string text)
     {
-        protected override object Parse(string text)
+        text = text.Trim();
+        (string name, int shift) = Units.First(unit => text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase));
+        string digits = text[..^name.Length].Trim();
+        long maxCount = long.MaxValue >> shift;
+        if (!long.TryParse(digits, NumberStyles.None, provider: null, out long count) || count > maxCount)
         {
-            (string name, int shift) = Units.First(unit =>
-                text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase)
-            );
-            string digits = text[..^name.Length].Trim();
-            long maxCount = long.MaxValue >> shift;
-            if (!long.TryParse(digits, NumberStyles.None, provider: null, out long count) || count > maxCount)
-            {
-                throw new ConfigurationException("It takes a size in bytes, KiB, MiB or GiB.");
-            }
-
-            return new ByteSize(count << shift);
+            throw new ConfigurationException("It takes a size in bytes, KiB, MiB or GiB.");
         }
+
+        return new ByteSize(count << shift);
     }
+
+    private sealed class Converter() : TextConverter(static text => Parse(text));
 }

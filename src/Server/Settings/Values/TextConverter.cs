@@ -3,18 +3,12 @@ using System.Globalization;
 
 namespace Diststore.Server.Settings.Values;
 
-/// <summary>
-/// Converts the text of a setting to the setting's type. The configuration binder and <c>RangeAttribute</c> use this
-/// converter.
-/// </summary>
-internal abstract class TextConverter : TypeConverter
+/// <summary>Converts the bounds of a <c>RangeAttribute</c> to the setting's type.</summary>
+internal abstract class TextConverter(Func<string, object> parse) : TypeConverter
 {
     public override bool CanConvertFrom(ITypeDescriptorContext? context, Type sourceType) =>
         sourceType == typeof(string);
 
     public override object ConvertFrom(ITypeDescriptorContext? context, CultureInfo? culture, object value) =>
-        Parse((string)value);
-
-    /// <exception cref="ConfigurationException">The text is invalid. The message does not quote the text.</exception>
-    protected abstract object Parse(string text);
+        parse((string)value);
 }

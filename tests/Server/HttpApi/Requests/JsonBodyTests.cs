@@ -86,7 +86,6 @@ public sealed class JsonBodyTests
     [InlineData(" ", "line 1, byte 2")]
     [InlineData("[]", "the body: ")]
     [InlineData("null", "the body: ")]
-    [InlineData("\uFEFF{}", "line 1, byte 1")]
     [InlineData("{", "line 1, byte 2")]
     [InlineData("{\"steps\":[]", "line 1, byte 12")]
     [InlineData("{\"steps\":[],}", "line 1, byte 13")]

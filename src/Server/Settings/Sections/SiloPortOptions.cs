@@ -1,10 +1,10 @@
 using System.ComponentModel.DataAnnotations;
 using System.Net;
 
-namespace Diststore.Silo.Settings.Sections;
+namespace Diststore.Server.Settings.Sections;
 
 /// <summary>The section <c>Silo</c>.</summary>
-internal sealed record SiloPortOptions
+public sealed record SiloPortOptions
 {
     /// <summary>The port where other nodes reach this one: TCP for calls, UDP for datagrams.</summary>
     /// <value>a port</value>

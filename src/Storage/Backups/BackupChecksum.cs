@@ -1,16 +1,18 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 
-namespace Diststore.Cli.Operating;
+namespace Diststore.Storage.Backups;
 
 /// <summary>
-/// Verifies the last 32 bytes of a backup: the SHA-256 of all bytes before them (docs/reference/http-api.md).
+/// Verifies the last 32 bytes of a backup: the SHA-256 of all bytes before them. It knows nothing else of the
+/// format, so the command line can download the backups of a newer release.
 /// </summary>
-internal sealed class BackupChecksum : IDisposable
+public sealed class BackupChecksum : IDisposable
 {
     private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
     private readonly List<byte> _tail = []; // the last bytes so far; not hashed yet, because they may be the checksum
 
+    /// <summary>Takes the next bytes of the file.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         _tail.AddRange(bytes);

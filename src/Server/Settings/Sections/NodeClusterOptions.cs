@@ -1,13 +1,11 @@
 using System.ComponentModel.DataAnnotations;
-using System.Globalization;
 using System.Net;
-using Diststore.Server.Settings.Sections;
 using Diststore.Server.Settings.Values;
 
-namespace Diststore.Silo.Settings.Sections;
+namespace Diststore.Server.Settings.Sections;
 
 /// <summary>The section <c>Cluster</c> of a node.</summary>
-internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
+public sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
 {
     /// <summary>
     /// The voters, which record the members and the masters; use the same list on every node. If the list is empty,
@@ -23,25 +21,16 @@ internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject
     [Range(1, IPEndPoint.MaxPort)]
     public int Port { get; set; } = 12111;
 
+    /// <inheritdoc/>
     public IEnumerable<ValidationResult> Validate(ValidationContext validationContext)
     {
-        int distinctAddresses = Join.Where(IsAddress).Distinct(StringComparer.OrdinalIgnoreCase).Count();
+        int distinctAddresses = Join.Where(static entry => HostAndPort.TryParse(entry) is not null)
+            .Distinct(StringComparer.OrdinalIgnoreCase)
+            .Count();
         bool areAllValidAndDistinct = distinctAddresses == Join.Count;
         if (!areAllValidAndDistinct || distinctAddresses is not (0 or 1 or 3 or 5))
         {
             yield return new("It takes 1, 3 or 5 nodes, as host or host:port, with commas.", [nameof(Join)]);
         }
-    }
-
-    // An address is host or host:port.
-    private static bool IsAddress(string text)
-    {
-        int colon = text.LastIndexOf(':');
-        if (colon <= 0)
-        {
-            return Uri.CheckHostName(text) is UriHostNameType.Dns or UriHostNameType.IPv4;
-        }
-
-        return ushort.TryParse(text[(colon + 1)..], NumberStyles.None, provider: null, out ushort port) && port > 0;
     }
 }
