@@ -19,6 +19,10 @@ internal static class CommandLine
         ("watch", static shared => new WatchCommand(shared)),
         ("incr", static shared => new IncrCommand(shared)),
         ("touch", static shared => new TouchCommand(shared)),
+        ("apply", static shared => new ApplyCommand(shared)),
+        ("history", static shared => new HistoryCommand(shared)),
+        ("rollback", static shared => new RollbackCommand(shared)),
+        ("lock", static shared => new LockCommand(shared)),
         ("export", static shared => new ExportCommand(shared)),
         ("import", static shared => new ImportCommand(shared)),
         ("init", static shared => new InitCommand(shared)),
@@ -51,13 +55,15 @@ internal static class CommandLine
         }
 
         // Ctrl-C cancels the command, and the command must then end within ProcessTerminationTimeout. In a test that
-        // timeout is null, so that System.CommandLine does not handle the signals of the test's process.
+        // timeout is null, so that System.CommandLine does not handle the signals of the test's process. The command
+        // "lock" handles them itself.
+        bool handlesSignals = terminal.IsProcessConsole && parsed.CommandResult.Command is not LockCommand;
         var configuration = new InvocationConfiguration
         {
             EnableDefaultExceptionHandler = false,
             Output = terminal.Text,
             Error = terminal.Error,
-            ProcessTerminationTimeout = terminal.IsProcessConsole ? TimeSpan.FromSeconds(10) : null,
+            ProcessTerminationTimeout = handlesSignals ? TimeSpan.FromSeconds(10) : null,
         };
         return parsed.InvokeAsync(configuration, cancellationToken);
     }

@@ -85,6 +85,8 @@ public class DiststoreClient : IDisposable
 
     internal Listings Listings => _listings;
 
+    internal Histories Histories => new(_runner);
+
     /// <summary>
     /// The log sequence of the last write in this session, or 0 if this client is not a session. Pass the sequence to
     /// <see cref="StartSession"/> to continue the session in another process.

@@ -32,6 +32,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     private readonly TimeProvider _time;
     private readonly LocalCache? _localCache; // null if the gateway has no local cache
     private readonly CachedReads _cachedReads;
+    private readonly CachedListings _cachedListings;
     private readonly RequestBatcher<string, ReadResult?> _batchedReads;
     private readonly SnapshotBatcher _snapshots;
 
@@ -51,6 +52,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
         _time = time;
         _localCache = cache.Cache;
         _cachedReads = new CachedReads(cache.Cache, cache.Name, cache.MaxStaleness, time, FetchAsync, FetchFirstAsync);
+        _cachedListings = new CachedListings(cache.Cache, cache.Name, cache.MaxStaleness, time, FetchPageAsync);
         _batchedReads = new(FetchBatchAsync, CallLimiters.TooManyReads, CallLimiters.MaxReadWait, time);
         _snapshots = new SnapshotBatcher(FetchSnapshotAsync, cache.Name, GatewayTimeouts.Call, time);
     }
@@ -135,7 +137,7 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
     }
 
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
-        _router.AskAsync(Destination.Primary, node => node.Data.ListAsync(query));
+        query.IsStrong || _nodes.Refusal is not null ? FetchPageAsync(query) : _cachedListings.ListAsync(query);
 
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
         ChangesQuery query,
@@ -227,6 +229,11 @@ internal sealed class ClusterDiststore : IDiststore, IMessageBus
             return call.Reply is { Length: > 0 } results ? results : [UnansweredRead];
         }
     }
+
+    private ValueTask<Reply<ListResult>> FetchPageAsync(ListQuery query) =>
+        _router.AskAsync(query.IsStrong ? Destination.Primary : Destination.AnyNode, node =>
+            node.Data.ListAsync(query)
+        );
 
     private Task<Reply<Entry?[]>> FetchSnapshotAsync(string[] keys) =>
         _router.AskAsync(Destination.Primary, node => node.Data.ReadSnapshotAsync(new MultiGetRequest(keys))).AsTask();

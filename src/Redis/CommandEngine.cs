@@ -4,6 +4,7 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Collections;
+using Diststore.Redis.Commands.History;
 using Diststore.Redis.Commands.Keys;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Scripts;
@@ -38,6 +39,8 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             ClientCommand client => IsValid(client),
             ReadElements read => IsValidId(read.Key) && read.Limit is > 0 and <= ReadElements.MaxLimit,
             ReadQueues read => read.Prefix?.Length <= KeyRules.MaxBytes,
+            ReadHistory read => read is { Prefix: not null, Limit: > 0 and <= ReadHistory.MaxLimit },
+            ForgetHistory forget => IsValidId(forget.Key),
             AckPop ack => IsValidId(ack.Id),
             ExtendAckDeadline extend => IsValidId(extend.Id),
             ResumeTask resume => resume.Kind == TaskKind.RequeuePop && IsValidId(resume.Id),
@@ -98,6 +101,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             TaskKind.DropTree => TreeTasks.DropTree(task, keys),
             TaskKind.DeleteSubtrees => TreeTasks.DeleteSubtrees(task, keys),
             TaskKind.CleanIndex => TreeTasks.CleanIndex(task, keys, pageBytes),
+            TaskKind.TrimHistory => ForgetHistory.Trim(task, keys),
             _ => Requeue(task, keys, logger),
         };
 
@@ -173,7 +177,7 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
             return false;
         }
 
-        if (command.Scope is { Database: < 0 or >= Databases.Count } or { AllowedPrefix: null })
+        if (command.Scope is { Database: < 0 or >= Databases.Count } or { Rights: null })
         {
             return false;
         }
@@ -213,6 +217,12 @@ public sealed partial class CommandEngine(int pageBytes = 4096, ILogger? log = n
                 break;
             case ReadQueues read:
                 read.Evaluate(keys, reply, pageBytes);
+                break;
+            case ReadHistory read:
+                read.Evaluate(keys, reply);
+                break;
+            case ForgetHistory forget:
+                forget.Evaluate(keys);
                 break;
             case ImmediateReply immediate:
                 reply.Raw(immediate.Reply);

@@ -58,9 +58,7 @@ internal sealed class ScriptCalls(CommandEngine engine, CommandContext script, S
             !spec.MayWrite || !flags.IsReadOnly,
             "ERR Write commands are not allowed from read-only scripts."
         );
-        CommandContext.RequireNoError(
-            spec.FindKeys(arguments, _scope.Database, _scope.AllowedPrefix, out string[] keys)
-        );
+        CommandContext.RequireNoError(spec.FindKeys(arguments, _scope.Database, _scope.Rights, out string[] keys));
 
         // After its first write, a script must be able to complete.
         bool isQuotaEnforced = !flags.IgnoresQuota && CountWrites(script.Keys) == _writesBefore;

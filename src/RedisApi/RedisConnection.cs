@@ -167,7 +167,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _connectionServices.Stats.SetTokenName(_tracked.Stats, principal?.Name);
         _onRevoked.Unregister();
         _onRevoked = principal?.Revoked.Register(_connection.Abort) ?? default;
-        return new User(principal?.Name ?? "default", principal?.Prefix ?? "", rights);
+        return new User(principal?.Name, principal?.Keys ?? KeyRights.All, rights);
     }
 
     public bool TryHold(int furtherBytes, bool isWriteDone = false) =>

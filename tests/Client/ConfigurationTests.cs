@@ -4,6 +4,7 @@ using System.Text.Json;
 using Diststore.Tests.Common;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Primitives;
 
@@ -287,6 +288,36 @@ public sealed class ConfigurationTests : IDisposable
         await client.PutAsync("c/a", "2");
         await Eventually.TrueAsync(() => seen.Contains("2"));
         Assert.Equal(["1", "2"], seen.OfType<string>());
+    }
+
+    [Fact]
+    public async Task An_invalid_key_keeps_its_value_and_degrades_the_health_and_the_others_go_on()
+    {
+        var json = new PutOptions { ContentType = "application/json" };
+        var errors = new ConcurrentQueue<Exception>();
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        using DiststoreClient client = node.CreateClient();
+        await client.PutAsync("c/Db", """{"Host":"db1"}""", json);
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options =>
+                {
+                    options.Client.Addresses.Add(node.Address);
+                    options.OnError = errors.Enqueue;
+                })
+                .Build();
+        var check = new DiststoreHealthCheck(client, "k", TimeProvider.System, configuration);
+
+        await client.PutAsync("c/Db", "{", json);
+        await client.PutAsync("c/Stop", "true");
+        await Eventually.TrueAsync(() => configuration["Stop"] == "true");
+        Assert.Equal("db1", configuration["Db:Host"]);
+        HealthCheckResult health = await check.CheckHealthAsync(new HealthCheckContext());
+        Assert.Equal((HealthStatus.Degraded, Assert.Single(errors)), (health.Status, health.Exception));
+
+        await client.PutAsync("c/Db", "text");
+        await Eventually.TrueAsync(() => configuration["Db"] == "text");
+        Assert.Contains("no longer JSON", errors.Last().Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -167,12 +167,12 @@ public sealed class WatchTests
         Assert.Equal("1", changes[1].Entry!.GetText());
         Assert.Equal(
             [
-                "/v1/kv?limit=1000&values=true&prefix=p",
-                "/v1/kv?limit=1000&values=true&prefix=p&after=b",
+                "/v1/kv?limit=1000&values=true&prefix=p&consistency=strong",
+                "/v1/kv?limit=1000&values=true&prefix=p&after=b&consistency=strong",
                 "/v1/changes?since=1-5&prefix=p",
-                "/v1/kv?limit=1000&values=true&prefix=p",
+                "/v1/kv?limit=1000&values=true&prefix=p&consistency=strong",
                 "/v1/changes?since=2-1&prefix=p",
-                "/v1/kv?limit=1000&values=true&prefix=p",
+                "/v1/kv?limit=1000&values=true&prefix=p&consistency=strong",
                 "/v1/changes?since=2-2&prefix=p",
             ],
             script.Sent.Select(static sent => sent.Target)

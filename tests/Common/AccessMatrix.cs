@@ -4,7 +4,8 @@ namespace Diststore.Tests.Common;
 /// <param name="Text">The access token; null for requests without one.</param>
 /// <param name="Role">Its role; null if the server does not know it.</param>
 /// <param name="HasPrefix">Whether it is only for keys that begin with <see cref="AccessMatrix.Prefix"/>.</param>
-internal sealed record MatrixToken(string? Text, string? Role, bool HasPrefix = false)
+/// <param name="HasRules">Whether it may also read the keys that begin with <see cref="AccessMatrix.Shared"/>.</param>
+internal sealed record MatrixToken(string? Text, string? Role, bool HasPrefix = false, bool HasRules = false)
 {
     /// <inheritdoc/>
     public override string ToString() => Text ?? "no token";
@@ -18,6 +19,8 @@ internal sealed record MatrixToken(string? Text, string? Role, bool HasPrefix = 
 /// <param name="Headers">The request headers.</param>
 /// <param name="Shows">A part of the successful response to an access token with a prefix.</param>
 /// <param name="TakesPrefixes">Whether access tokens with a prefix can use the route.</param>
+/// <param name="SpansRules">Whether the request lists all keys, which a token with several rules may not.</param>
+/// <param name="OnlyReadsKey">Whether the request writes, but not its <c>{k}</c>.</param>
 internal sealed record AccessCase(
     string Route,
     string? Role,
@@ -25,7 +28,9 @@ internal sealed record AccessCase(
     string? Body = null,
     string Headers = "",
     string Shows = "",
-    bool TakesPrefixes = true
+    bool TakesPrefixes = true,
+    bool SpansRules = false,
+    bool OnlyReadsKey = false
 )
 {
     /// <summary>Whether the request names a key. It is refused if the key is outside of the token's prefix.</summary>
@@ -42,6 +47,10 @@ internal static class AccessMatrix
     /// <summary>The prefix of the access tokens that have one.</summary>
     public const string Prefix = "mine/";
 
+    /// <summary>The prefix that the access token with several rules may only read.</summary>
+    public const string Shared = "ours/";
+
+    private const string Readable = Shared + "a";
     private const string Inside = Prefix + "a";
     private const string Secret = "secret";
 
@@ -61,6 +70,7 @@ internal static class AccessMatrix
         new("reader-of-some", "read", HasPrefix: true),
         new("reader", "read"),
         new("writer-of-some", "write", HasPrefix: true),
+        new("writer-with-rules", "write", HasPrefix: true, HasRules: true),
         new("writer", "write"),
         new("admin", "admin"),
     ];
@@ -76,13 +86,18 @@ internal static class AccessMatrix
         new("GET /get/{key}", "read", "/get/{k}"),
         new("GET /getlocal/{key}", "read", "/getlocal/{k}"),
         new("GET /list", "read", "/list", Shows: Inside),
-        new("GET /v1/kv", "read", "/v1/kv?limit=1000", Shows: Inside),
+        new("GET /v1/kv", "read", "/v1/kv?limit=1000", Shows: Inside, SpansRules: true),
         new("GET /v1/kv", "read", "/v1/kv?prefix=min&values=true", Shows: Inside),
-        new("GET /v1/kv", "read", "/v1/kv?after=mine", Shows: Inside),
-        new("GET /v1/kv", "read", "/v1/kv?count=true", Shows: "\"count\":1,"),
+        new("GET /v1/kv", "read", "/v1/kv?after=mine", Shows: Inside, SpansRules: true),
+        new("GET /v1/kv", "read", "/v1/kv?count=true", Shows: "\"count\":1,", SpansRules: true),
         new("GET /v1/kv", "read", "/v1/kv?prefix={k}"),
+        new("GET /v1/kv", "read", "/v1/kv?limit=0", Shows: "\"id\""),
+        new("GET /v1/history", "read", "/v1/history", SpansRules: true),
+        new("GET /v1/history", "read", "/v1/history?prefix={k}"),
+        new("GET /v1/history/{key}", "read", "/v1/history/{k}"),
+        new("DELETE /v1/history/{key}", "admin", "/v1/history/{k}"),
         new("POST /v1/read", "read", "/v1/read", $$"""{"keys":["{{Inside}}","{k}"]}""", Json),
-        new("GET /v1/changes", "read", "/v1/changes?live=false", Shows: Inside),
+        new("GET /v1/changes", "read", "/v1/changes?live=false", Shows: Inside, SpansRules: true),
         new("GET /v1/changes", "read", "/v1/changes?live=false&prefix=min&values=false", Shows: Inside),
         new("GET /v1/changes", "read", "/v1/changes?live=false&prefix={k}"),
         new("GET /v1/changes", "read", "/v1/changes?live=false&key={k}"),
@@ -114,7 +129,8 @@ internal static class AccessMatrix
             "write",
             "/v1/transaction",
             $$"""{"conditions":[{"key":"{k}","exists":true}],"operations":[{"delete":"{{Inside}}"}]}""",
-            Json
+            Json,
+            OnlyReadsKey: true
         ),
         new("POST /v1/cluster/backup", "admin", "/v1/cluster/backup"),
         new("POST /v1/cluster/backup/stored", "admin", "/v1/cluster/backup/stored"),
@@ -138,6 +154,7 @@ internal static class AccessMatrix
             .Select(static token =>
                 TestConfiguration.Line(token.Text!, token.Role!, token.Text!)
                 + (token.HasPrefix ? " " + Uri.EscapeDataString(Prefix) : "")
+                + (token.HasRules ? $" read {Shared}" : "")
             ),
     ];
 
@@ -154,9 +171,10 @@ internal static class AccessMatrix
     )
     {
         string before = await SeedAsync(address, port);
+        string[] keys = token.HasRules ? [Inside, Readable, Before] : [Inside, Before, After];
         foreach (AccessCase testCase in Cases)
         {
-            foreach (string key in testCase.NamesKey ? new[] { Inside, Before, After } : [""])
+            foreach (string key in testCase.NamesKey ? keys : [""])
             {
                 string authorization = token.Text is null ? "" : $"Authorization: Bearer {token.Text}\r\n";
                 var step = new VerbStep(
@@ -166,7 +184,9 @@ internal static class AccessMatrix
                     Headers: testCase.Headers + authorization
                 );
                 (int status, string headers, string body) = await VerbScenarios.SendAsync(step, key, address, port);
-                int refusal = RefusalOf(token, testCase, isOutside: testCase.NamesKey && key != Inside);
+                bool isAllowed =
+                    key == Inside || (key == Readable && (testCase.Role != "write" || testCase.OnlyReadsKey));
+                int refusal = RefusalOf(token, testCase, isOutside: testCase.NamesKey && !isAllowed);
                 bool hasWrongStatus = refusal != 0 ? status != refusal : status is 401 or 403 or 500 or 503;
                 string? problem;
                 if (hasWrongStatus)
@@ -230,7 +250,7 @@ internal static class AccessMatrix
 
         bool lacksRole = Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, testCase.Role);
         bool isBarredByPrefix = token.HasPrefix && (isOutside || !testCase.TakesPrefixes);
-        return lacksRole || isBarredByPrefix ? 403 : 0;
+        return lacksRole || isBarredByPrefix || (token.HasRules && testCase.SpansRules) ? 403 : 0;
     }
 
     // Stores one key inside of the prefix and two outside. Returns the state.

@@ -58,16 +58,19 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     /// <param name="configure">Changes the options of the ports.</param>
     /// <param name="quotaBytes">The setting <c>Data:MaxBytes</c>.</param>
     /// <param name="time">The clock by which entries expire, or null for <see cref="AwakeTime"/>.</param>
+    /// <param name="hasHistory">True if the keys below <c>config/</c> have a history.</param>
     public static Task<DiststoreTestNode> StartWithRedisAsync(
         Action<ServerOptions>? configure = null,
         long quotaBytes = 0,
-        TimeProvider? time = null
+        TimeProvider? time = null,
+        bool hasHistory = false
     )
     {
         var settings = new NodeSettings
         {
             Name = Name,
             DataMaxBytes = quotaBytes,
+            HistoryKeys = hasHistory ? new("config/") : default,
             LargeLimits = CommandLimits.Large(TimeSpan.FromSeconds(15), bytes: 128 << 20),
         };
         var services = new HostServices

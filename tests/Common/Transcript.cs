@@ -69,7 +69,7 @@ internal sealed partial record Transcript(string Commands, string Shown)
 
     /// <summary>
     /// Runs the commands in one shell, and returns their output. Fails unless it is the shown one. Only the names of
-    /// nodes may differ, because they depend on the election.
+    /// nodes, times, and the versions in a table may differ.
     /// </summary>
     /// <param name="directory">The working directory.</param>
     /// <param name="variables">Environment variables, each as <c>NAME=VALUE</c>.</param>
@@ -84,7 +84,7 @@ internal sealed partial record Transcript(string Commands, string Shown)
         );
 
         string printed = output.ReplaceLineEndings();
-        bool isSame = NodeName().Replace(Shown, "NODE") == NodeName().Replace(printed, "NODE");
+        bool isSame = Varying().Replace(Shown, "*") == Varying().Replace(printed, "*");
         Assert.True(isSame, $"The page shows:\n{Shown}\nThe commands printed:\n{printed}");
         return printed;
     }
@@ -115,6 +115,6 @@ internal sealed partial record Transcript(string Commands, string Shown)
     [GeneratedRegex(@"\A(//|#) (?<name>\w+\.\w+)\n")]
     private static partial Regex FileName();
 
-    [GeneratedRegex(@"node-\d")]
-    private static partial Regex NodeName();
+    [GeneratedRegex(@"node-\d|[\d-]{10}T[\d:.]+Z|  \d+-\d+ +")]
+    private static partial Regex Varying();
 }

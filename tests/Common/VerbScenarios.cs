@@ -214,8 +214,8 @@ internal static class VerbScenarios
             ),
             Transaction(
                 400,
-                $"{{\"operations\":[{string.Join(',', Enumerable.Range(0, 65).Select(Delete))}]}}",
-                "more than 64"
+                $"{{\"operations\":[{string.Join(',', Enumerable.Range(0, 257).Select(Delete))}]}}",
+                "more than 256"
             ),
             new("POST /v1/transaction?x=1", 400, "the parameter x", Body: "{}", Headers: Json),
             new("POST /v1/transaction", 415, "application/json", Body: "{}", Headers: Text),

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
@@ -94,7 +95,7 @@ internal static class RedisTargets
             """;
         byte[][] arguments = ["EVAL"u8.ToArray(), Encoding.UTF8.GetBytes(script), "0"u8.ToArray(), input];
         var spec = (DataCommandSpec)DataCommands.Table.Find(arguments)!;
-        ClientCommand command = spec.ToCommand(arguments, keys: [], protocol: 2, new KeyScope(0, AllowedPrefix: ""));
+        ClientCommand command = spec.ToCommand(arguments, keys: [], protocol: 2, new KeyScope(0, KeyRights.All));
         string reply = Encoding.Latin1.GetString(Engine.Execute(command, NewKeySpace()).Reply!);
 
         // As in Redis, cmsgpack.pack turns a deeply nested table into nil, even if it is a key.
@@ -118,10 +119,10 @@ internal static class RedisTargets
         }
 
         Array.ForEach(arguments, CheckAsKey);
-        if (spec.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys) is null)
+        if (spec.FindKeys(arguments, database: 0, KeyRights.All, out string[] keys) is null)
         {
             space.BeginCommand(MaxValueBytes);
-            KeyScope? scope = spec.Has(CommandFlags.Scans) ? new KeyScope(0, AllowedPrefix: "") : null;
+            KeyScope? scope = spec.Has(CommandFlags.Scans) ? new KeyScope(0, KeyRights.All) : null;
             byte[] reply = Engine.Execute(spec.ToCommand(arguments, keys, protocol: 2, scope), space).Reply!;
             Assert.False(reply.AsSpan().StartsWith("-ERR internal error"u8), Encoding.Latin1.GetString(reply));
         }

@@ -49,7 +49,7 @@ public sealed class ClusterDiststoreTests
             };
         Task<ReadResult> read = nodes.Store.GetAsync("key").AsTask();
         Task<ReadResult> strong = nodes.Store.GetAsync("key", new ReadOptions { IsStrong = true }).AsTask();
-        Task<Reply<ListResult>> list = nodes.Store.ListAsync(new ListQuery("", null, 1)).AsTask();
+        Task<Reply<ListResult>> list = nodes.Store.ListAsync(new ListQuery("", null, 1, IsStrong: true)).AsTask();
         Assert.False(read.IsCompleted || strong.IsCompleted || list.IsCompleted);
 
         nodes.Report("b");

@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Writes;
 using Diststore.Redis;
@@ -38,7 +39,7 @@ public sealed class ForgedCommandTests
         ["a write that evades the quota"] = Set with { Flags = Set.Flags & ~CommandFlags.Grows },
         ["heavy work as light work"] = Parse("SUNION a b") with { Flags = CommandFlags.ReadsValues },
         ["a script as a write"] = Script with { Flags = CommandFlags.Write | CommandFlags.Slow | CommandFlags.Scans },
-        ["a database that does not exist"] = Script with { Scope = new KeyScope(Databases.Count, "") },
+        ["a database that does not exist"] = Script with { Scope = new KeyScope(Databases.Count, KeyRights.All) },
         ["a light transaction"] = Exec with { Flags = Exec.Flags & ~CommandFlags.Slow },
         ["a write in a query"] = Exec with { Flags = Exec.Flags & ~CommandFlags.Write },
         ["a hidden script"] = Exec with { QueuedCommands = [Script] },

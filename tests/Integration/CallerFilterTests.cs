@@ -181,7 +181,7 @@ public sealed class CallerFilterTests(ITestOutputHelper output)
                         [delete with { Flags = get.Flags }],
                     ])
                 ),
-            () => RunAsync(get with { Scope = new KeyScope(Database: 0, AllowedPrefix: null!) }),
+            () => RunAsync(get with { Scope = new KeyScope(Database: 0, Rights: null!) }),
             () => RunAsync(get with { QueuedCommands = [get], Versions = [] }),
             () =>
                 RunAsync(

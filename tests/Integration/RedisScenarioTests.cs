@@ -108,6 +108,9 @@ public sealed class RedisScenarioTests(ITestOutputHelper output)
         WriteResult requeued = await nodes.Client.GetGrain<INodeGrain>("node-0").WriteAsync(requeue, default);
         Assert.Equal(WriteOutcome.Done, requeued.Outcome);
 
+        Assert.Equal(200, (await gateway.GetAsync("/v1/history/flags/a")).Status);
+        Assert.Equal(204, (await gateway.DeleteAsync("/v1/history/flags/a")).Status);
+
         Assert.Equal(204, (await gateway.DeleteAsync("/v1/kv/jobs")).Status);
         Assert.Equal([":0", "+OK"], await redis.SendAsync("EXISTS jobs", "FLUSHALL"));
         Assert.Equal(404, (await gateway.GetAsync("/v1/kv/count?consistency=strong")).Status);

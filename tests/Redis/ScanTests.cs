@@ -1,5 +1,6 @@
 using System.Globalization;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Stores;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Commands.Keys;
@@ -12,7 +13,7 @@ namespace Diststore.Redis.Tests;
 [Trait("Category", "long")]
 public sealed class ScanTests
 {
-    private static readonly KeyScope Scope = new(Database: 0, AllowedPrefix: "");
+    private static readonly KeyScope Scope = new(Database: 0, KeyRights.All);
 
     [Fact]
     public async Task A_cursor_survives_the_numbers_of_Lua_and_works_in_scripts_and_on_any_connection()
@@ -96,7 +97,7 @@ public sealed class ScanTests
 
         Assert.Single(Enumerable.Range(0, 20_000).Select(left => cursors.Add(Scope, new(busy, left))).Distinct());
         Assert.Equal("slow", cursors.Find(Scope, slow)?.After);
-        Assert.Null(cursors.Find(Scope with { AllowedPrefix = "other/" }, slow));
+        Assert.Null(cursors.Find(Scope with { Rights = KeyRights.Of([new(TokenRole.Read, "other/")]) }, slow));
     }
 
     [Theory]

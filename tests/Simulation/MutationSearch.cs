@@ -106,6 +106,7 @@ internal static class MutationSearch
             _ when SickScenarios.TryGetValue(name, out string? sick) => () => SickMasters.Run(sick, seed),
             _ when ScenariosOfWitness.TryGetValue(name, out string? story) => () => WitnessScenarios.Run(story, seed),
             "WitnessRecoveryInOneView" or "WitnessSkippedAtTakeover" => () => WitnessTests.RunLosingDisks(seed),
+            "KeepLatePage" or "HistorySkipsExpiry" => () => ConfigurationTests.Run(seed),
             "LeaseNotAwaited" => () => new SimCluster(seed).RunReplacingPrimaryWithReadLease(),
             "WaitersSurviveRole" => () => new SimCluster(seed).RunRejoiningWithWaitingWrite(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),

@@ -26,7 +26,7 @@ internal sealed class DeleteCommand : ClusterCommand
     public DeleteCommand(SharedOptions shared)
         : base(
             "delete",
-            "Delete a key or all keys with a prefix.",
+            "Delete a key or all keys with a prefix. A history keeps the value; see 'history --forget'.",
             shared,
             "diststore delete greeting",
             "diststore delete --prefix sessions/ --yes"

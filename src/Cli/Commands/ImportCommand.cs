@@ -69,7 +69,7 @@ internal sealed class ImportCommand : ClusterCommand
     public ImportCommand(SharedOptions shared)
         : base(
             "import",
-            "Store the entries of an export, or copy all data from Redis. Expired entries are skipped.",
+            "Store the entries of an export, also of 'consul kv export', or copy all data from Redis. Expired entries are skipped.",
             shared,
             "diststore import all.jsonl",
             "zcat images.jsonl.gz | diststore import --dry-run",

@@ -48,7 +48,11 @@ internal sealed class KeysCommand : ClusterCommand
         string wanted = parsed.GetValue(_prefix) ?? "";
         bool isPattern = HasUnescapedStar(wanted);
         KeySelection selection = _database.Select(parsed, PrefixOf(wanted));
-        var options = new ListOptions { Match = isPattern ? _database.ToStored(parsed, wanted) : null };
+        var options = new ListOptions
+        {
+            Match = isPattern ? _database.ToStored(parsed, wanted) : null,
+            Consistency = Consistency.Strong,
+        };
         int databasePrefixLength = _database.ToStored(parsed, "").Length;
         bool isNulSeparated = parsed.GetValue(_nulSeparated);
         OutputKind output = OutputOf(parsed);

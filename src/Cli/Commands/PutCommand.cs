@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.CommandLine;
+using System.Text;
 using Diststore.Cli.Invocation;
 using Diststore.Client;
 
@@ -8,9 +9,6 @@ namespace Diststore.Cli.Commands;
 /// <summary>Stores a value from the command line, a file or standard input.</summary>
 internal sealed class PutCommand : ClusterCommand
 {
-    private const string BinaryType = "application/octet-stream";
-    private const string TextType = "text/plain; charset=utf-8";
-
     // The server's setting Limits:MaxValueBytes cannot be higher than this.
     private const int MaxValueBytes = 64 * 1024 * 1024;
 
@@ -32,7 +30,8 @@ internal sealed class PutCommand : ClusterCommand
 
     private readonly Option<string?> _type = new("--content-type")
     {
-        Description = $"The media type. Default: {TextType} for VALUE, otherwise {BinaryType}.",
+        Description =
+            $"The media type. A key that is JSON stays so. Else the default is {MediaTypes.Text} for VALUE, and otherwise {MediaTypes.Bytes}.",
         HelpName = "TYPE",
     };
 
@@ -74,28 +73,38 @@ internal sealed class PutCommand : ClusterCommand
 
         var options = new PutOptions
         {
-            ContentType = parsed.GetValue(_type) ?? (value is null ? BinaryType : TextType),
+            ContentType = parsed.GetValue(_type) ?? (value is null ? MediaTypes.Bytes : MediaTypes.Text),
             Expiry = parsed.GetValue(_ttl) is { } ttl ? Expiry.After(Durations.Parse(ttl)) : Expiry.Never,
             Condition = WriteConditions.Of(parsed.GetValue(_ifAbsent), parsed.GetValue(_ifVersion)),
         };
-        WriteResult result;
-        if (value is not null)
+        byte[] bytes = value is null ? await ReadAllAsync(file, cancellationToken) : Encoding.UTF8.GetBytes(value);
+
+        // If the key became text, a live configuration would silently lose its members.
+        if (parsed.GetValue(_type) is null && !parsed.GetValue(_ifAbsent))
         {
-            result = await client.PutAsync(key, value, options, cancellationToken);
-        }
-        else
-        {
-            // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
-            await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellationToken);
-            ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellationToken);
-            result = await client.PutAsync(key, bytes, options, cancellationToken);
+            EntryInfo? existing = await client.GetInfoAsync(
+                key,
+                ReadOptions.Strong with
+                {
+                    NoStore = true,
+                },
+                cancellationToken
+            );
+            if (existing?.ContentType is { } type && ConfigurationValues.IsJson(type))
+            {
+                string name = $"the key is {type}, which only --content-type changes, and the value";
+                bytes = Encoding.UTF8.GetBytes(ConfigurationValues.ReadJson(name, bytes));
+                options = options with { ContentType = type };
+            }
         }
 
-        return await PrintWriteAsync(parsed, key, result);
+        return await PrintWriteAsync(parsed, key, await client.PutAsync(key, bytes, options, cancellationToken));
     }
 
-    private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellationToken)
+    // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
+    private async Task<byte[]> ReadAllAsync(string? file, CancellationToken cancellationToken)
     {
+        await using Stream from = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellationToken);
         const int BufferBytes = 64 * 1024;
         var buffer = new ArrayBufferWriter<byte>();
         while (true)
@@ -103,7 +112,7 @@ internal sealed class PutCommand : ClusterCommand
             int count = await from.ReadAsync(buffer.GetMemory(BufferBytes), cancellationToken);
             if (count == 0)
             {
-                return buffer.WrittenMemory;
+                return [.. buffer.WrittenSpan];
             }
 
             buffer.Advance(count);

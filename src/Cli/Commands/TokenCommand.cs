@@ -30,6 +30,8 @@ internal sealed class TokenCommand : ConfigurationCommand
         Description = "With create, for read and write: allow only the keys that begin with this prefix.",
         HelpName = "PREFIX",
     };
+    private readonly Option<string[]> _read = RuleOption("--read", "read");
+    private readonly Option<string[]> _write = RuleOption("--write", "read and write");
     private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
     public TokenCommand(SharedOptions shared)
@@ -39,6 +41,7 @@ internal sealed class TokenCommand : ConfigurationCommand
             shared,
             "diststore token create shop --role write",
             "diststore token create reports --role read --prefix orders/",
+            "diststore token create shop --read config/shop/ --read flags/ --write shop/",
             "diststore token list",
             "diststore token revoke shop",
             "diststore token recover"
@@ -46,7 +49,7 @@ internal sealed class TokenCommand : ConfigurationCommand
     {
         _action.AcceptOnlyFromAmong("create", "list", "revoke", "recover");
         _role.AcceptOnlyFromAmong("metrics", "read", "write", "admin");
-        AddParameters(_action, _name, _role, _prefix, _config);
+        AddParameters(_action, _name, _role, _prefix, _read, _write, _config);
     }
 
     /// <inheritdoc/>
@@ -54,28 +57,51 @@ internal sealed class TokenCommand : ConfigurationCommand
     {
         string? prefix = parsed.GetValue(_prefix);
         string? config = parsed.GetValue(_config);
-        return (parsed.GetValue(_action), parsed.GetValue(_name), parsed.GetValue(_role), prefix, config) switch
+        string? role = parsed.GetValue(_role);
+        RuleBody[] rules = [.. RulesOf(_write, "write"), .. RulesOf(_read, "read")];
+        return (parsed.GetValue(_action), parsed.GetValue(_name), role, prefix, rules, config) switch
         {
-            ("create", { } name, { } role, _, null) => await CreateAsync(parsed, name, role, cancellationToken),
-            ("list", null, null, null, null) => await ListAsync(parsed, cancellationToken),
-            ("revoke", { } name, null, null, null) => await RevokeAsync(parsed, name, cancellationToken),
-            ("recover", null, null, null, _) => await RecoverAsync(parsed, config, cancellationToken),
+            ("create", { } name, not null, _, [], null) => await CreateAsync(name, role, prefix, moreRules: null),
+            ("create", { } name, null, null, [var first, .. var more], null) => await CreateAsync(
+                name,
+                first.Role,
+                first.Prefix,
+                more
+            ),
+            ("list", null, null, null, [], null) => await ListAsync(parsed, cancellationToken),
+            ("revoke", { } name, null, null, [], null) => await RevokeAsync(parsed, name, cancellationToken),
+            ("recover", null, null, null, [], _) => await RecoverAsync(parsed, config, cancellationToken),
             _ => throw new UsageException(
-                "token takes 'create NAME --role ROLE', 'list', 'revoke NAME' or 'recover [--config FILE]'"
+                "token takes 'create NAME --role ROLE', 'create NAME --read PREFIX --write PREFIX', 'list', "
+                    + "'revoke NAME' or 'recover [--config FILE]'"
             ),
         };
+
+        IEnumerable<RuleBody> RulesOf(Option<string[]> option, string right) =>
+            parsed.GetValue(option)?.Select(text => new RuleBody(right, text)) ?? [];
+
+        Task<int> CreateAsync(string name, string firstRole, string? firstPrefix, RuleBody[]? moreRules) =>
+            this.CreateAsync(
+                parsed,
+                new NewTokenBody(name, firstRole, Sha256: "", firstPrefix, moreRules),
+                cancellationToken
+            );
     }
 
-    private async Task<int> CreateAsync(
-        ParseResult parsed,
-        string name,
-        string role,
-        CancellationToken cancellationToken
-    )
+    private static Option<string[]> RuleOption(string name, string verbs) =>
+        new(name)
+        {
+            Description =
+                $"With create, instead of --role: allow to {verbs} the keys with this prefix. Up to 16 in all.",
+            HelpName = "PREFIX",
+        };
+
+    private async Task<int> CreateAsync(ParseResult parsed, NewTokenBody token, CancellationToken cancellationToken)
     {
+        string name = token.Name;
         ConfigurationResponse before = await ReadAsync(parsed, cancellationToken);
         string secret = JoinFile.NewSecret();
-        var token = new NewTokenBody(name, role, JoinFile.HashOf(secret), parsed.GetValue(_prefix));
+        token = token with { Sha256 = JoinFile.HashOf(secret) };
         var result = await ChangeAsync(parsed, new ConfigurationRequest(Create: token), cancellationToken);
 
         string note = "Keep this token now, because only its hash is stored.";
@@ -85,7 +111,7 @@ internal sealed class TokenCommand : ConfigurationCommand
             note += $" The name {name} exists already, and these ids stay valid: {string.Join(", ", namesakes)}.";
         }
 
-        await PrintTokenAsync(parsed, new NewTokenOutput(name, role, secret), note);
+        await PrintTokenAsync(parsed, new NewTokenOutput(name, token.Role, secret), note);
         return ReportUnconfirmed(result);
     }
 
@@ -170,7 +196,8 @@ internal sealed class TokenCommand : ConfigurationCommand
 
         foreach (TokenBody token in tokens)
         {
-            string prefix = token.Prefix is null ? "" : EscapedText.Of(token.Prefix);
+            IEnumerable<string> more = token.Rules?.Skip(1).Select(static rule => $", {rule.Role} {rule.Prefix}") ?? [];
+            string prefix = EscapedText.Of(token.Prefix + string.Concat(more));
             await PrintAsync(
                 parsed,
                 token,

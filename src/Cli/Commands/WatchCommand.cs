@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Diststore.Cli.Invocation;
+using Diststore.Cli.Running;
 using Diststore.Client;
 
 namespace Diststore.Cli.Commands;
@@ -27,6 +28,14 @@ internal sealed class WatchCommand : ClusterCommand
         Description = "Exit after the current changes. Requires --since.",
     };
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
+    private readonly Argument<string[]> _command = new("command")
+    {
+        Description =
+            "After --, a command to run instead: at the start, and after each burst of changes. "
+            + "Its standard input has all keys with their values, as one JSON object.",
+        HelpName = "COMMAND",
+        Arity = ArgumentArity.ZeroOrMore,
+    };
 
     public WatchCommand(SharedOptions shared)
         : base(
@@ -35,10 +44,11 @@ internal sealed class WatchCommand : ClusterCommand
             shared,
             "diststore watch --prefix sessions/",
             "diststore watch --key config --values",
-            "diststore watch --since 3-1042 --once -o json"
+            "diststore watch --since 3-1042 --once -o json",
+            "diststore watch --prefix config/nginx/ -- ./reload"
         )
     {
-        AddParameters(_prefix, _key, _since, _once, _values);
+        AddParameters(_prefix, _key, _since, _once, _values, _command);
     }
 
     /// <inheritdoc/>
@@ -55,6 +65,15 @@ internal sealed class WatchCommand : ClusterCommand
             throw new UsageException("--once requires --since");
         }
 
+        // Without the dashes, a mistaken prefix would be run as a program.
+        string[] command = parsed.GetValue(_command) ?? [];
+        if (command is not [] && (since is not null || parsed.Tokens.All(static token => token.Value != "--")))
+        {
+            throw new UsageException(
+                "a command must follow --, and cannot be combined with --since; a prefix needs --prefix"
+            );
+        }
+
         var watch = new WatchOptions
         {
             Prefix = parsed.GetValue(_prefix),
@@ -64,6 +83,18 @@ internal sealed class WatchCommand : ClusterCommand
         };
         try
         {
+            if (command is not [])
+            {
+                await new StateRunner(Terminal, command).FollowAsync(
+                    client,
+                    watch with
+                    {
+                        IncludeValues = true,
+                    },
+                    cancellationToken
+                );
+            }
+
             since ??= await client.GetPositionAsync(cancellationToken);
             while (true)
             {

@@ -30,6 +30,12 @@ internal static class ExitCode
     /// <summary>A file cannot be read or written.</summary>
     public const int File = 6;
 
+    /// <summary><c>lock</c> has lost its lease while the command ran (EX_UNAVAILABLE).</summary>
+    public const int LockLost = 69;
+
+    /// <summary><c>lock --no-wait</c> has found another holder (EX_TEMPFAIL).</summary>
+    public const int LockHeld = 75;
+
     /// <summary>Interrupted (128 + SIGINT).</summary>
     public const int Interrupted = 130;
 

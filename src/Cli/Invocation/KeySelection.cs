@@ -22,7 +22,7 @@ internal sealed record KeySelection(string Prefix, bool HidesDatabases)
     public async Task<KeyCount> CountAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
         // Counts even if all keys are hidden, so that an outage or a wrong token is reported.
-        KeyCount count = await client.CountAsync(Prefix, options: null, cancellationToken);
+        KeyCount count = await client.CountAsync(Prefix, ReadOptions.Strong, cancellationToken);
         if (!Includes(Prefix))
         {
             return new KeyCount(0, 0);
@@ -43,7 +43,7 @@ internal sealed record KeySelection(string Prefix, bool HidesDatabases)
     {
         try
         {
-            return await client.CountAsync(Reserved, options: null, cancellationToken);
+            return await client.CountAsync(Reserved, ReadOptions.Strong, cancellationToken);
         }
         catch (DiststoreRequestException refusal) when (refusal.StatusCode == StatusForbidden)
         {

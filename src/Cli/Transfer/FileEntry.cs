@@ -22,6 +22,8 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         MaxDepth = 2,
     };
 
+    public Expiry Expiry => ExpiresAt is { } end ? Expiry.At(end) : Expiry.Never;
+
     public static void Write(Utf8JsonWriter json, IBufferWriter<byte> to, DiststoreEntry entry)
     {
         json.Reset(to);

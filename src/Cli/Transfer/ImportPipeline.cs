@@ -177,7 +177,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
         var transaction = new DiststoreTransaction();
         foreach (FileEntry entry in lines.Select(static line => line.Entry))
         {
-            transaction.Put(entry.Key, entry.Value, entry.ContentType, ExpiryOf(entry));
+            transaction.Put(entry.Key, entry.Value, entry.ContentType, entry.Expiry);
         }
 
         await client.TransactAsync(transaction, options: null, _stop.Token);
@@ -185,11 +185,9 @@ internal sealed class ImportPipeline(DiststoreClient client, int maxConcurrentBa
 
     private async Task PutAsync(FileEntry entry)
     {
-        var options = new PutOptions { ContentType = entry.ContentType, Expiry = ExpiryOf(entry) };
+        var options = new PutOptions { ContentType = entry.ContentType, Expiry = entry.Expiry };
         await client.PutAsync(entry.Key, entry.Value, options, _stop.Token);
     }
-
-    private static Expiry ExpiryOf(FileEntry entry) => entry.ExpiresAt is { } end ? Expiry.At(end) : Expiry.Never;
 
     private sealed class Batch
     {

@@ -119,13 +119,35 @@ internal sealed record EntryBody(
     public static JsonException Missing(string name) => new($"The member \"{name}\" is missing.");
 }
 
+// CompleteSince is the time after which each change has a record; null if the keys have no history.
+internal sealed record HistoryResponse(
+    DateTimeOffset Now,
+    List<KeyHistoryBody> Keys,
+    DateTimeOffset? CompleteSince = null,
+    string? Next = null
+);
+
+// The newest record comes first.
+internal sealed record KeyHistoryBody(string Key, DateTimeOffset CompleteSince, RecordBody[] Records);
+
+// Former is the state that the change has replaced; null if the key was absent. It lacks a value that was not kept.
+internal sealed record RecordBody(
+    DateTimeOffset Time,
+    string? Token,
+    string Version,
+    bool Deleted,
+    EntryBody? Former = null
+);
+
 internal sealed record ElementsResponse(string Version, long Length, JsonElement[] Elements);
 
 internal sealed record ConfigurationResponse(SettingBody[] Settings, TokenBody[] Tokens, string[] Revoked, string File);
 
 internal sealed record SettingBody(string Name, string Value, bool IsDefault);
 
-internal sealed record TokenBody(string Name, string Role, string Id, string? Prefix);
+internal sealed record TokenBody(string Name, string Role, string Id, string? Prefix, RuleBody[]? Rules = null);
+
+internal sealed record RuleBody(string Role, string Prefix);
 
 // Has exactly one of Set, Create, Revoke and Apply. AllowRevocation is null unless true: older servers refuse it.
 internal sealed record ConfigurationRequest(
@@ -140,6 +162,12 @@ internal sealed record ConfigurationRequest(
 
 internal sealed record NewValueBody(string Name, string Value);
 
-internal sealed record NewTokenBody(string Name, string Role, string Sha256, string? Prefix);
+internal sealed record NewTokenBody(
+    string Name,
+    string Role,
+    string Sha256,
+    string? Prefix,
+    RuleBody[]? MoreRules = null
+);
 
 internal sealed record ConfigurationChangeResponse(string[] Changes, bool MayRevoke, string[] Unconfirmed);

@@ -23,6 +23,7 @@ namespace Diststore.Client;
 [JsonSerializable(typeof(DeleteResponse))]
 [JsonSerializable(typeof(ElementsResponse))]
 [JsonSerializable(typeof(EventsResponse))]
+[JsonSerializable(typeof(HistoryResponse))]
 [JsonSerializable(typeof(LeaseBody))]
 [JsonSerializable(typeof(ListResponse))]
 [JsonSerializable(typeof(ProblemResponse))]

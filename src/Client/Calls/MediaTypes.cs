@@ -1,3 +1,5 @@
+using System.Text.Unicode;
+
 namespace Diststore.Client;
 
 internal static class MediaTypes
@@ -7,4 +9,7 @@ internal static class MediaTypes
     public const string Json = "application/json";
     public const string Problem = "application/problem+json";
     public const string JsonLines = "application/x-ndjson";
+
+    /// <summary>Returns the type for bytes that come without one.</summary>
+    public static string Of(ReadOnlySpan<byte> value) => Utf8.IsValid(value) ? Text : Bytes;
 }

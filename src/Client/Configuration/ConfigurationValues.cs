@@ -1,58 +1,81 @@
 using System.Net.Http.Headers;
 using System.Text;
 using System.Text.Json;
+using Diststore.Core.Formats;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Client;
 
-/// <summary>Converts entries to the keys and values of a configuration.</summary>
-internal static class ConfigurationValues
+/// <summary>
+/// Converts entries to the keys and values of a configuration. An invalid entry keeps its last good values, so that it
+/// does not hold up the others. One caller at a time.
+/// </summary>
+/// <param name="prefix">The prefix of the entries' keys.</param>
+/// <param name="report">Gets each invalid entry once, and each entry that stops being JSON.</param>
+internal sealed class ConfigurationValues(string prefix, Action<Exception> report)
 {
+    private Dictionary<string, Converted> _last = [];
+
+    /// <summary>The errors of the entries that are invalid now. Thread-safe.</summary>
+    public FormatException[] Errors { get; private set; } = [];
+
+    /// <summary>Returns the text of a value that a configuration can use as JSON.</summary>
+    /// <param name="name">The name of the value in an error.</param>
+    /// <param name="value">The value.</param>
+    /// <param name="values">Receives the configuration values, if it is not null.</param>
+    /// <param name="configKey">The configuration key of the whole value.</param>
+    /// <exception cref="FormatException">The value is not valid JSON.</exception>
+    public static string ReadJson(
+        string name,
+        byte[] value,
+        Dictionary<string, string?>? values = null,
+        string configKey = ""
+    )
+    {
+        try
+        {
+            string text = TextBytes.Decode(value);
+            using JsonDocument json = JsonDocument.Parse(
+                text,
+                new JsonDocumentOptions { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip }
+            );
+            Add(values ?? [], configKey, json.RootElement);
+            return text;
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException or DecoderFallbackException)
+        {
+            // InvalidOperationException means that a string has an unpaired surrogate.
+            throw new FormatException($"{name} is not valid JSON: {e.Message}", e);
+        }
+    }
+
     /// <summary>
     /// Converts all entries. If two keys differ only in upper and lower case, the value of the later entry is used.
     /// </summary>
-    /// <exception cref="FormatException">A value with the media type of JSON is not valid JSON.</exception>
-    public static Dictionary<string, string?> Of(IEnumerable<DiststoreEntry> entries, string prefix)
+    /// <param name="entries">The entries.</param>
+    /// <param name="inUse">The values in use, for an entry that has been invalid from the start.</param>
+    public Dictionary<string, string?> Convert(IEnumerable<DiststoreEntry> entries, IDictionary<string, string?> inUse)
     {
+        Dictionary<string, Converted> next = [];
         var values = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase);
         foreach (DiststoreEntry entry in entries)
         {
-            string path = entry.Key[prefix.Length..];
-            string configKey = path.Replace("/", ConfigurationPath.KeyDelimiter);
-
-            // Editors on Windows begin a file with a byte order mark.
-            ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble)
-                ? entry.Value[Encoding.UTF8.Preamble.Length..]
-                : entry.Value;
-            if (!IsJson(entry.ContentType))
+            Converted? last = _last.GetValueOrDefault(entry.Key);
+            next[entry.Key] =
+                last is not null && last.Entry.Version == entry.Version ? last : Convert(entry, last, inUse);
+            foreach ((string configKey, string? value) in next[entry.Key].Values)
             {
-                values[configKey] = Encoding.UTF8.GetString(value.Span);
-                continue;
-            }
-
-            try
-            {
-                using JsonDocument json = JsonDocument.Parse(
-                    value,
-                    new JsonDocumentOptions { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip }
-                );
-                Add(values, configKey, json.RootElement);
-            }
-            catch (Exception e) when (e is JsonException or InvalidOperationException)
-            {
-                // InvalidOperationException means that a string has an unpaired surrogate.
-                throw new FormatException(
-                    $"The value of '{entry.Key}' has the media type {entry.ContentType}, "
-                        + $"but is not valid JSON: {e.Message}",
-                    e
-                );
+                values[configKey] = value;
             }
         }
 
+        _last = next;
+        Errors = [.. next.Values.Select(static one => one.Error).OfType<FormatException>()];
         return values;
     }
 
-    private static bool IsJson(string contentType)
+    /// <summary>Returns whether a media type is that of JSON.</summary>
+    public static bool IsJson(string contentType)
     {
         if (!MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type))
         {
@@ -62,6 +85,48 @@ internal static class ConfigurationValues
         // Compares the whole name, because application/jsonl is another type.
         return string.Equals(type.MediaType, "application/json", StringComparison.OrdinalIgnoreCase)
             || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase);
+    }
+
+    private Converted Convert(DiststoreEntry entry, Converted? last, IDictionary<string, string?> inUse)
+    {
+        string configKey = entry.Key[prefix.Length..].Replace("/", ConfigurationPath.KeyDelimiter);
+        Dictionary<string, string?> values = [];
+        try
+        {
+            if (IsJson(entry.ContentType))
+            {
+                ReadJson(
+                    $"The value of '{entry.Key}' has the media type {entry.ContentType}, but",
+                    entry.Value.ToArray(),
+                    values,
+                    configKey
+                );
+                return new Converted(entry, values);
+            }
+
+            if (last is not null && IsJson(last.Entry.ContentType))
+            {
+                report(
+                    new FormatException(
+                        $"The value of '{entry.Key}' is no longer JSON but {entry.ContentType}, so its members are gone."
+                    )
+                );
+            }
+
+            // Editors on Windows begin a file with a byte order mark.
+            values[configKey] = Encoding.UTF8.GetString(entry.Value.Span).TrimStart('\uFEFF');
+            return new Converted(entry, values);
+        }
+        catch (Exception e) when (e is FormatException or DiststoreRequestException)
+        {
+            // A DiststoreRequestException means that the key is a large collection.
+            var error = e as FormatException ?? new FormatException($"'{entry.Key}': {e.Message}", e);
+            report(error);
+            var section = inUse.Where(pair =>
+                $"{pair.Key}:".StartsWith($"{configKey}:", StringComparison.OrdinalIgnoreCase)
+            );
+            return new Converted(entry, last?.Values ?? section.ToDictionary(), error);
+        }
     }
 
     /// <summary>
@@ -106,4 +171,10 @@ internal static class ConfigurationValues
     // key equals the prefix. The members of that entry then become top-level configuration keys.
     private static string Child(string configKey, string name) =>
         configKey.Length == 0 ? name : ConfigurationPath.Combine(configKey, name);
+
+    private sealed record Converted(
+        DiststoreEntry Entry,
+        Dictionary<string, string?> Values,
+        FormatException? Error = null
+    );
 }

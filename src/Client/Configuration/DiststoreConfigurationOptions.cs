@@ -27,9 +27,9 @@ public sealed class DiststoreConfigurationOptions
     public TimeSpan StartTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Called when the watch of the keys fails, a value is invalid, or <see cref="LastKnownFile"/> cannot be read or
-    /// written. The configuration provider keeps the last values and tries again. The callback must not throw. Without
-    /// a callback, the provider writes a line to standard error.
+    /// Called when the watch of the keys fails, a value is invalid or stops being JSON, or
+    /// <see cref="LastKnownFile"/> cannot be read or written. An invalid key keeps its last good value. The callback
+    /// must not throw. Without a callback, the provider writes a line to standard error.
     /// </summary>
     public Action<Exception>? OnError { get; set; }
 }

@@ -9,19 +9,13 @@ namespace Diststore.Client;
 /// </summary>
 internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, IDisposable
 {
-    // The writes of a transaction arrive as separate changes. The application should not see only a part of a
-    // transaction. So the provider publishes new values only after a pause of this length between changes.
-    private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
-
-    // If changes keep arriving, the provider publishes the values after this time anyway.
-    private static readonly TimeSpan MaxPublishDelay = TimeSpan.FromSeconds(1);
-
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
 
     private readonly string _prefix;
     private readonly DiststoreConfigurationOptions _options;
     private readonly DiststoreClient _client;
     private readonly TimeProvider _time;
+    private readonly ConfigurationValues _converter;
     private readonly CancellationTokenSource _stop = new();
     private readonly TaskCompletionSource _firstValuesLoaded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _lock = new();
@@ -32,6 +26,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
     {
         _prefix = prefix;
         _options = options;
+        _converter = new ConfigurationValues(prefix, Report);
         _time = options.Client.TimeProvider;
         DiststoreClientOptions client = options.Client.CreateValidatedCopy();
         client.OnUnusableFiles = Report;
@@ -40,6 +35,9 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
 
     /// <summary>The subscription to changes of the client's settings. The provider disposes of it.</summary>
     public IDisposable? Subscription { get; set; }
+
+    /// <inheritdoc cref="ConfigurationValues.Errors"/>
+    public FormatException[] Errors => _converter.Errors;
 
     /// <summary>Uses the bearer token and the certificate files of these options, if they are valid.</summary>
     public void UseCredentialsOf(DiststoreClientOptions changed)
@@ -132,7 +130,8 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         {
             try
             {
-                await FollowUntilFailureAsync().ConfigureAwait(false);
+                var watch = new WatchOptions { Prefix = _prefix };
+                await KeyStates.FollowAsync(_client, watch, _time, PublishAsync, _stop.Token).ConfigureAwait(false);
             }
             catch (Exception) when (_stop.IsCancellationRequested)
             {
@@ -152,90 +151,27 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
     }
 
-    /// <summary>
-    /// Follows the changes until the watch fails, and publishes the values after each burst of changes.
-    /// </summary>
-    private async Task FollowUntilFailureAsync()
+    private Task PublishAsync(IEnumerable<DiststoreEntry> entries)
     {
-        // If two keys differ only in upper and lower case, ConfigurationValues.Of uses the later entry. The entries are
-        // sorted, so that the result does not depend on the order in which the changes arrived.
-        var entries = new SortedDictionary<string, DiststoreEntry>(StringComparer.Ordinal);
-        bool hasAllEntries = false;
-        long? unpublishedSince = null; // the timestamp of the oldest change that is not published
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        IAsyncEnumerator<Change> changes = _client
-            .FollowAsync(new WatchOptions { Prefix = _prefix }, stop.Token)
-            .GetAsyncEnumerator();
-        await using var _ = changes.ConfigureAwait(false);
-        while (true)
+        bool isFirst = !_firstValuesLoaded.Task.IsCompleted;
+        Dictionary<string, string?> values = _converter.Convert(entries, Data);
+        if (isFirst && _converter.Errors is [var error, ..])
         {
-            Task<bool> next = changes.MoveNextAsync().AsTask();
-            if (hasAllEntries && unpublishedSince is { } since)
-            {
-                await ((Task)next).WaitAsync(QuietTime, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                bool isQuiet = !next.IsCompleted;
-                if (isQuiet || _time.GetElapsedTime(since) >= MaxPublishDelay)
-                {
-                    try
-                    {
-                        Publish(entries.Values);
-                    }
-                    catch
-                    {
-                        // The enumerator cannot be disposed while its MoveNextAsync is pending.
-                        await stop.CancelAsync().ConfigureAwait(false);
-                        await ((Task)next).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                        throw;
-                    }
-
-                    unpublishedSince = null;
-                }
-            }
-
-            if (!await next.ConfigureAwait(false))
-            {
-                return;
-            }
-
-            Change change = changes.Current;
-            unpublishedSince ??= _time.GetTimestamp();
-            switch (change.Kind)
-            {
-                case ChangeKind.Reset:
-                    entries.Clear();
-                    hasAllEntries = false;
-                    break;
-                case ChangeKind.Put:
-                    entries[change.Key] = change.Entry!;
-                    break;
-                case ChangeKind.Delete:
-                    entries.Remove(change.Key);
-                    break;
-                case ChangeKind.Ready:
-                    hasAllEntries = true;
-                    break;
-            }
+            _firstValuesLoaded.TrySetException(error); // there is no good value to keep
         }
+        else
+        {
+            Publish(values);
+        }
+
+        return Task.CompletedTask;
     }
 
     /// <summary>
     /// Replaces the configuration's values, saves them to the last-known file, and notifies the application.
     /// </summary>
-    private void Publish(IEnumerable<DiststoreEntry> entries)
+    private void Publish(Dictionary<string, string?> values)
     {
-        Dictionary<string, string?> values;
-        try
-        {
-            values = ConfigurationValues.Of(entries, _prefix);
-        }
-        catch (FormatException e)
-        {
-            // An entry has invalid JSON. The configuration keeps all its previous values until the entry is corrected.
-            _firstValuesLoaded.TrySetException(e);
-            Report(e);
-            return;
-        }
-
         lock (_lock)
         {
             // A change can leave all values as they are, for example a change that only sets an expiry.

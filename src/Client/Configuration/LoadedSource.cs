@@ -14,6 +14,8 @@ internal sealed class LoadedSource(IConfigurationSource source, IConfigurationPr
 {
     private bool _isTakenOver;
 
+    public IConfigurationProvider Provider => provider;
+
     /// <summary>
     /// Loads the present sources of a builder. The caller must not dispose of the result, because the builder's next
     /// configuration owns the providers.

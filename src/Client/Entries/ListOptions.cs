@@ -20,4 +20,7 @@ public sealed record ListOptions : CallOptions
 
     /// <summary>The consistency of each page. Pages do not share a snapshot.</summary>
     public Consistency Consistency { get; init; }
+
+    /// <inheritdoc cref="ReadOptions.MaxStale"/>
+    public TimeSpan? MaxStale { get; init; }
 }

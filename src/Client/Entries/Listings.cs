@@ -36,7 +36,12 @@ internal sealed class Listings(CallRunner runner, Session? session)
     {
         // For a single key, a page of one entry is enough: the key sorts before all longer keys that have it as their
         // prefix.
-        var options = new ListOptions { PageSize = watch.Key is null ? ListOptions.MaxPageSize : 1, Timeout = timeout };
+        var options = new ListOptions
+        {
+            PageSize = watch.Key is null ? ListOptions.MaxPageSize : 1,
+            Timeout = timeout,
+            Consistency = Consistency.Strong,
+        };
         string? keyOrPrefix = watch.Key ?? watch.Prefix;
         string prefix = keyOrPrefix ?? "";
         ListPage<Change> page = await ReadPageAsync(
@@ -62,24 +67,14 @@ internal sealed class Listings(CallRunner runner, Session? session)
         };
     }
 
-    /// <summary>
-    /// Returns the resume token of the latest change. Every page of a listing includes that token, so this method reads
-    /// a page of one key.
-    /// </summary>
-    public async Task<string> GetPositionAsync(CancellationToken cancellationToken)
-    {
-        var options = new ListOptions { PageSize = 1, Consistency = Consistency.Strong };
-        ListPage<EntryInfo> page = await ReadPageAsync(
-                prefix: "",
-                after: null,
-                options,
-                includeValues: false,
-                ToInfo,
-                cancellationToken
-            )
-            .ConfigureAwait(false);
-        return page.Id;
-    }
+    /// <summary>Returns the resume token of the latest change. A page without keys has it, for any bearer token.</summary>
+    public Task<string> GetPositionAsync(CancellationToken cancellationToken) =>
+        runner.RunJsonAsync(
+            new Call("list", HttpMethod.Get, "/v1/kv?limit=0", RetryCondition.Always),
+            ApiJson.Default.ListResponse,
+            static (body, _) => body.Id,
+            cancellationToken
+        );
 
     public async Task<KeyCount> CountAsync(string prefix, ReadOptions? options, CancellationToken cancellationToken)
     {
@@ -138,7 +133,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
 
     // Throws if the next page would begin where the current page began. Without this check, a faulty server could cause
     // an endless loop.
-    private static void CheckAdvances(string? next, string? after)
+    internal static void CheckAdvances(string? next, string? after)
     {
         if (next is not null && next == after)
         {
@@ -187,7 +182,12 @@ internal sealed class Listings(CallRunner runner, Session? session)
             );
         }
 
-        var read = new ReadOptions { Consistency = options?.Consistency ?? default, Timeout = options?.Timeout };
+        var read = new ReadOptions
+        {
+            Consistency = options?.Consistency ?? default,
+            MaxStale = options?.MaxStale,
+            Timeout = options?.Timeout,
+        };
         string valuesQuery = includeValues ? "&values=true" : "";
         string matchQuery = options?.Match is { } match ? $"&match={Keys.Escape(match)}" : "";
         string target = $"/v1/kv?limit={limit}{valuesQuery}{matchQuery}{RangeQuery(prefix, after)}";

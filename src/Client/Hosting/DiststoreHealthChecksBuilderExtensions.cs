@@ -1,4 +1,5 @@
 using Diststore.Client;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Microsoft.Extensions.DependencyInjection;
@@ -10,8 +11,8 @@ public static class DiststoreHealthChecksBuilderExtensions
 
     /// <summary>
     /// Adds a health check of the cluster. The check uses the client that <c>AddDiststoreClient</c> has registered. The
-    /// status is degraded if reads work, but writes are refused, or it is unknown whether writes work. The check writes
-    /// nothing to the cluster.
+    /// status is degraded if reads work, but writes are refused, or it is unknown whether writes work, or a key of the
+    /// live configuration is invalid. The check writes nothing to the cluster.
     /// </summary>
     /// <param name="builder">The builder.</param>
     /// <param name="name">The name of the check.</param>
@@ -37,7 +38,8 @@ public static class DiststoreHealthChecksBuilderExtensions
                 provider => new DiststoreHealthCheck(
                     provider.GetRequiredService<DiststoreClient>(),
                     key,
-                    provider.GetService<TimeProvider>() ?? TimeProvider.System
+                    provider.GetService<TimeProvider>() ?? TimeProvider.System,
+                    provider.GetService<IConfiguration>()
                 ),
                 failureStatus,
                 tags,

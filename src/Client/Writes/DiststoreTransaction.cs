@@ -9,10 +9,10 @@ namespace Diststore.Client;
 public sealed class DiststoreTransaction
 {
     /// <summary>The maximum number of conditions.</summary>
-    public const int MaxConditions = 64;
+    public const int MaxConditions = 256;
 
     /// <summary>The maximum number of operations.</summary>
-    public const int MaxOperations = 64;
+    public const int MaxOperations = 256;
 
     private readonly List<ConditionBody> _conditions = [];
     private readonly List<OperationBody> _operations = [];

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Reads;
 
 namespace Diststore.Cluster.Caching;
 
@@ -9,7 +10,7 @@ namespace Diststore.Cluster.Caching;
 /// log position. The entry may be cached only if every change between that position and <see cref="CompleteThrough"/>
 /// is still remembered, and no remembered change of its key is newer than the entry. Callers must serialize all calls.
 /// </summary>
-internal sealed class CacheAdmission(CacheTable table)
+internal sealed class CacheAdmission(CacheTable table, PageTable pages)
 {
     /// <summary>The maximum number of remembered changes.</summary>
     private const int MaxChanges = 8192;
@@ -61,6 +62,20 @@ internal sealed class CacheAdmission(CacheTable table)
         return table.TryAdd(entry, timeToLive);
     }
 
+    /// <summary>
+    /// Caches a page of a listing. Returns false if a key in its range may have changed after its position. A page also
+    /// says which keys are absent, so it is held to the rules for an absence.
+    /// </summary>
+    public bool TryAdd(ListQuery query, ListResult page)
+    {
+        var absence = new Entry(Key: "", Value: null, Format: default, page.Position);
+        return page.Timeline == Timeline
+            && KnowsChangesAfter(page.Position)
+            && !IsSuperseded(absence)
+            && !_changes.Any(change => change.Version > page.Position && query.Covers(change.Key, page))
+            && pages.TryAdd(query, page);
+    }
+
     /// <summary>Returns whether a change of the entry's key is known that is newer than the entry.</summary>
     public bool IsSuperseded(Entry entry)
     {
@@ -82,6 +97,7 @@ internal sealed class CacheAdmission(CacheTable table)
     public void OnChanged(ChangedKey change)
     {
         table.DropOlderThan(change.Key, change.Version);
+        pages.DropOlderThan(change.Key, change.Version.Sequence);
         if (_latestVersions.TryGetValue(change.Key, out LogPosition latest) && latest >= change.Version)
         {
             return;
@@ -103,6 +119,7 @@ internal sealed class CacheAdmission(CacheTable table)
     /// </summary>
     public void OnUnknownChanges(LogPosition through)
     {
+        pages.Clear();
         if (through > _unknownChangesThrough)
         {
             _unknownChangesThrough = through;
@@ -116,6 +133,7 @@ internal sealed class CacheAdmission(CacheTable table)
     public void OnConditionFailed(string key, CommittedPosition at)
     {
         table.DropAbsence(key);
+        pages.DropOlderThan(key, at.Sequence);
         if (at.Timeline == Timeline)
         {
             _minAbsenceSequence = Math.Max(_minAbsenceSequence, at.Sequence);
@@ -151,6 +169,7 @@ internal sealed class CacheAdmission(CacheTable table)
     public void Clear()
     {
         table.Clear();
+        pages.Clear();
         _latestVersions.Clear();
         _changes.Clear();
         _characters = 0;

@@ -18,9 +18,13 @@ namespace Diststore.Cluster.Caching;
 /// </summary>
 internal sealed class LocalCache
 {
+    // Pages may have this share of the cache's size on top. Their rendered responses take about as much again.
+    private const int PagesShareDivisor = 8;
+
     private readonly Lock _lock = new();
     private readonly TimeProvider _time;
     private readonly CacheTable _table; // written under _lock
+    private readonly PageTable _pages; // written under _lock
     private readonly CacheAdmission _admission; // guarded by _lock
     private volatile CacheState _state = CacheState.Empty; // written under _lock
     private volatile TaskCompletionSource? _nextLookup;
@@ -32,7 +36,8 @@ internal sealed class LocalCache
     {
         _time = time;
         _table = new CacheTable(maxBytes, timeToLive, time, () => _state.CurrentAsOf.Age(time));
-        _admission = new CacheAdmission(_table);
+        _pages = new PageTable(maxBytes / PagesShareDivisor, time);
+        _admission = new CacheAdmission(_table, _pages);
     }
 
     /// <summary>The log position through which the cache is current, and as of which time.</summary>
@@ -73,6 +78,32 @@ internal sealed class LocalCache
         );
     }
 
+    /// <summary>
+    /// Finds a page of a listing, like <see cref="Find"/>. Its position moves with the polls. Otherwise a watch from
+    /// the position of an old page would be refused again and again.
+    /// </summary>
+    public ListResult? FindPage(ListQuery query)
+    {
+        _nextLookup?.TrySetResult();
+        CacheState state = _state;
+        if (_pages.Find(query) is not { } page || page.Timeline != state.Timeline)
+        {
+            return null;
+        }
+
+        LogPosition position = state.CompleteThrough > page.Position ? state.CompleteThrough.Value : page.Position;
+        return page with { Position = position, Age = state.CurrentAsOf.Age(_time) };
+    }
+
+    /// <inheritdoc cref="CacheAdmission.TryAdd(ListQuery, ListResult)"/>
+    public bool TryAdd(ListQuery query, ListResult page)
+    {
+        lock (_lock)
+        {
+            return _admission.TryAdd(query, page);
+        }
+    }
+
     /// <summary>Completes inside the next call of <see cref="Find"/>. Only one caller can wait.</summary>
     public Task WaitForLookupAsync()
     {
@@ -110,7 +141,7 @@ internal sealed class LocalCache
         }
     }
 
-    /// <inheritdoc cref="CacheAdmission.TryAdd"/>
+    /// <inheritdoc cref="CacheAdmission.TryAdd(Entry, Guid, LogPosition, TimeSpan?)"/>
     public bool TryAdd(Entry entry, Guid timeline, LogPosition currentAt, TimeSpan? timeToLive)
     {
         lock (_lock)

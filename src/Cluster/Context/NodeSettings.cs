@@ -34,6 +34,9 @@ public sealed record NodeSettings : IClusterSettings
     /// <inheritdoc/>
     public IReadOnlyList<int> EvictableDatabases { get; init; } = [];
 
+    /// <inheritdoc/>
+    public PrefixSet HistoryKeys { get; init; }
+
     /// <summary>The maximum total size of the keys and values of local-only entries on this node.</summary>
     public long LocalMaxBytes { get; init; } = 64L << 20;
 

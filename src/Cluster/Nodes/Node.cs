@@ -51,6 +51,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     private readonly InvalidationPoller _poller;
     private readonly ClusterObserver _observer;
     private readonly ReadDispatcher _reads; // thread-safe
+    private readonly BoundedListings _listings; // thread-safe
     private readonly CacheRefresher _refresher;
     private readonly PrimaryClient _primaryClient; // thread-safe
     private readonly PrimaryLocator _locator;
@@ -132,6 +133,10 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
         var multiGetFetcher = new MultiGetFetcher(_locator, fetcher, _poller, readPath);
         var localOnlySearch = new LocalOnlySearch(_context, readPath, queries, monitor);
         _reads = CreateReadDispatcher(readPath, multiGetFetcher, localOnlySearch);
+        var pages = new CachedListings(cache, Name, settings.MaxStaleness, time, query =>
+            ListAtPrimaryAsync(query, default)
+        );
+        _listings = new BoundedListings(_context, _roleManager, _activeRequests, pages);
         _refresher = new CacheRefresher(cache, time, () => transport.Members.Count, multiGetFetcher.RefreshAsync);
 
         // Writes.
@@ -333,7 +338,7 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     /// <inheritdoc/>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
-        _primaryClient.AskAsync(primary => primary.ListAsync(query), cancellationToken: cancellationToken);
+        query.IsStrong ? ListAtPrimaryAsync(query, cancellationToken) : _listings.ListAsync(query);
 
     /// <inheritdoc/>
     public ValueTask<Reply<ChangesResult>> ReadChangesAsync(
@@ -415,6 +420,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
 
     /// <summary>Handles a datagram from the live node <paramref name="sender"/>. Any thread.</summary>
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
+
+    private ValueTask<Reply<ListResult>> ListAtPrimaryAsync(ListQuery query, CancellationToken cancellationToken) =>
+        _primaryClient.AskAsync(primary => primary.ListAsync(query), cancellationToken: cancellationToken);
 
     private ReadDispatcher CreateReadDispatcher(ReadPath readPath, MultiGetFetcher fetcher, LocalOnlySearch search)
     {

@@ -47,7 +47,7 @@ public interface IDiststore
     /// </summary>
     ValueTask<Reply<PipelineResult[]>> QueryAsync(CommandRequest request);
 
-    /// <summary>Lists the primary's keys, in the order of their UTF-8 bytes.</summary>
+    /// <summary>Lists keys in the order of their UTF-8 bytes, with the consistency of a read.</summary>
     ValueTask<Reply<ListResult>> ListAsync(ListQuery query, CancellationToken cancellationToken = default);
 
     /// <summary>

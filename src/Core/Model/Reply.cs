@@ -78,4 +78,7 @@ public enum RefusalCode
 
     /// <summary>The state of the cluster does not allow an operator's request.</summary>
     NotAllowed = 7,
+
+    /// <summary>The listing allowed no calls, and no local page is fresh enough.</summary>
+    NotCached = 8,
 }

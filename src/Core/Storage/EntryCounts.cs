@@ -41,7 +41,7 @@ public sealed class EntryCounts
                 _keys[DatabasePrefixes.Count + database] += expires ? sign : 0;
             }
         }
-        else if (SystemKeys.IsPage(key))
+        else if (SystemKeys.IsPage(key) || SystemKeys.IsHistory(key))
         {
             _liveBytes += sign * liveBytes;
         }

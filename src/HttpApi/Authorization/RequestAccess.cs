@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Entries;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Server.Access;
@@ -6,13 +8,11 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.HttpApi.Authorization;
 
 /// <summary>
-/// An access token can be limited to the keys that begin with a <i>key prefix</i>. This class checks the keys of an
-/// HTTP request against that limit, and records the keys for the audit log. <c>AccessMiddleware</c> adds an instance to
-/// the features of a request only if the request is audited or its token has a key prefix. A request without an
-/// instance can use all keys.
+/// Checks the keys of an HTTP request against the <see cref="KeyRights"/> of its access token, and records the keys for
+/// the audit log. <c>AccessMiddleware</c> adds an instance to the features of a request only if the request is audited
+/// or its token has rules. A request without an instance can use all keys.
 /// </summary>
-/// <param name="prefix">The key prefix of the request's token; null if the request can use all keys.</param>
-internal sealed class RequestAccess(string? prefix)
+internal sealed class RequestAccess(KeyRights rights)
 {
     private static readonly ApiProblem RouteRefusesPrefixTokens = ApiProblem.Forbidden(
         "an access token with a prefix cannot use this route"
@@ -41,21 +41,21 @@ internal sealed class RequestAccess(string? prefix)
         return RequestTarget.Of(context).TryGetKey(out string key, out _) ? key : null;
     }
 
-    /// <summary>Returns the key prefix of the request's access token; null if the request can use all keys.</summary>
-    public static string? PrefixOf(HttpContext context) => Of(context)?.Prefix;
+    /// <summary>Returns the keys that the request's access token may read.</summary>
+    public static PrefixSet ReadableOf(HttpContext context) => Of(context)?.Rights.Readable ?? PrefixSet.All;
 
     /// <summary>
     /// Returns the error for a request that reads a key outside of its access token's prefix, or null.
     /// </summary>
     public static ApiProblem? ProblemWithReads(HttpContext context, IEnumerable<string> keys) =>
-        Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: false);
+        Of(context)?.CheckAndRecord(keys, writes: false);
 
     /// <summary>
     /// Returns the error for a request that writes a key outside of its access token's prefix, or null. Also records
     /// the keys for the audit log.
     /// </summary>
     public static ApiProblem? ProblemWithWrites(HttpContext context, IEnumerable<string> keys) =>
-        Of(context)?.CheckAndRecord(keys, recordsAllowedKeys: true);
+        Of(context)?.CheckAndRecord(keys, writes: true);
 
     /// <summary>
     /// Returns the error if <paramref name="deletedPrefix"/> covers keys outside of the access token's prefix, or null.
@@ -71,29 +71,24 @@ internal sealed class RequestAccess(string? prefix)
         }
 
         access.Keys = [AuditLog.Encode(deletedPrefix) + "*"];
-        return access.IsWithinTokenPrefix(deletedPrefix) ? null : access.OutsidePrefixProblem();
+        return access.Rights.Writable.Contains(deletedPrefix) ? null : access.Refusal(writes: true);
     }
 
     /// <summary>
     /// Replaces the <paramref name="requestedPrefix"/> of a listing or a watch by the access token's prefix, if the
-    /// token's prefix selects fewer keys. Returns the error if no key can begin with both prefixes, or null.
+    /// token's prefix selects fewer keys. Returns the error if it spans no rule, or several.
     /// </summary>
     public static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref string requestedPrefix)
     {
-        RequestAccess? access = Of(context);
-        if (access?.Prefix is not { } tokenPrefix || access.IsWithinTokenPrefix(requestedPrefix))
+        if (ReadableOf(context).Below(requestedPrefix) is [string only])
         {
+            requestedPrefix = only;
             return null;
         }
 
-        if (!tokenPrefix.StartsWith(requestedPrefix, StringComparison.Ordinal))
-        {
-            access.Keys = [AuditLog.Encode(requestedPrefix) + "*"];
-            return access.OutsidePrefixProblem();
-        }
-
-        requestedPrefix = tokenPrefix;
-        return null;
+        RequestAccess access = Of(context)!;
+        access.Keys = [AuditLog.Encode(requestedPrefix) + "*"];
+        return access.Refusal(writes: false, "; ask for one prefix within these");
     }
 
     /// <summary>
@@ -104,26 +99,26 @@ internal sealed class RequestAccess(string? prefix)
     {
         if (KeyInPath(context) is { } key)
         {
-            return CheckAndRecord([key], recordsAllowedKeys: true);
+            return CheckAndRecord([key], writes: RolePolicies.Of(context.GetEndpoint()) != RoleNames.Read);
         }
 
         bool cannotCheckKeys = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
-        return cannotCheckKeys && prefix is not null ? RouteRefusesPrefixTokens : null;
+        return cannotCheckKeys && !rights.Readable.IsAll ? RouteRefusesPrefixTokens : null;
     }
 
-    private string? Prefix => prefix;
+    private KeyRights Rights => rights;
 
-    // Returns the error for the first key outside of the access token's prefix, or null. Records that key in Keys. If
-    // all keys are allowed, records them only if recordsAllowedKeys is true.
-    private ApiProblem? CheckAndRecord(IEnumerable<string> keys, bool recordsAllowedKeys)
+    // Returns the error for the first key that the access token does not allow, or null. Records that key in Keys. If
+    // all keys are allowed, records those of a write.
+    private ApiProblem? CheckAndRecord(IEnumerable<string> keys, bool writes)
     {
-        if (keys.FirstOrDefault(key => !IsWithinTokenPrefix(key)) is { } keyOutside)
+        if (keys.FirstOrDefault(key => !rights.For(writes).Contains(key)) is { } keyOutside)
         {
             Keys = [AuditLog.Encode(keyOutside)];
-            return OutsidePrefixProblem();
+            return Refusal(writes);
         }
 
-        if (recordsAllowedKeys)
+        if (writes)
         {
             Keys = [.. keys.Select(AuditLog.Encode)];
         }
@@ -131,8 +126,6 @@ internal sealed class RequestAccess(string? prefix)
         return null;
     }
 
-    private bool IsWithinTokenPrefix(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
-
-    private ApiProblem OutsidePrefixProblem() =>
-        ApiProblem.Forbidden($"the request's access token is only for keys that begin with {AuditLog.Encode(prefix!)}");
+    private ApiProblem Refusal(bool writes, string advice = "") =>
+        ApiProblem.Forbidden($"the request's access token {rights.Describe(writes)}{advice}");
 }

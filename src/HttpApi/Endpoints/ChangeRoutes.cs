@@ -79,7 +79,13 @@ internal sealed class ChangeRoutes(
             return RequestAccess.ProblemWithReads(context, [filter.Text ?? ""]);
         }
 
+        // HEAD only tells whether a position is still available, and reveals no key.
         string prefix = filter.Text ?? "";
+        if (prefix is "" && context.Request.IsHead())
+        {
+            return null;
+        }
+
         ApiProblem? denied = RequestAccess.NarrowToTokenPrefix(context, ref prefix);
         if (prefix.Length > 0)
         {
@@ -222,10 +228,7 @@ internal sealed class ChangeRoutes(
     // reports. If no primary responds, the stream ends when a read finds no further change.
     private async Task<LogPosition> GetEndAsync(CancellationToken cancellationToken)
     {
-        Reply<ListResult> listing = await diststore.ListAsync(
-            new ListQuery(Prefix: "", After: null, Limit: 1),
-            cancellationToken
-        );
+        Reply<ListResult> listing = await diststore.ListAsync(ListQuery.OfTotals, cancellationToken);
         return listing.Value?.Position ?? new LogPosition(long.MaxValue, long.MaxValue);
     }
 }

@@ -31,7 +31,13 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
 
         var response = new ConfigurationResponse(
             ClusterSettings.Of(current).Values.Select(ToBody),
-            current.Tokens.Select(static token => new TokenBody(token.Name, token.Role, token.Id, token.Prefix)),
+            current.Tokens.Select(static token => new TokenBody(
+                token.Name,
+                token.Role,
+                token.Id,
+                token.Prefix,
+                token.Rules
+            )),
             current.Revoked,
             ConfigurationText.Format(current)
         );
@@ -104,12 +110,22 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
 
     private static AccessToken ToToken(NewToken body)
     {
-        TokenRole role = RoleNames.Parse(body.Role)
-            ?? throw new ConfigurationException($"The roles are {string.Join(", ", RoleNames.All)}.");
-        var token = new AccessToken(body.Name, role, body.Sha256.ToLowerInvariant(), body.Prefix);
+        var token = new AccessToken(body.Name, RoleOf(body.Role), body.Sha256.ToLowerInvariant(), body.Prefix);
+        if (body.MoreRules is [_, ..] more)
+        {
+            ConfigurationException.ThrowIf(body.Prefix is null || more.Contains(null), "Each rule needs a prefix.");
+            token = token.With([
+                .. token.Rules,
+                .. more.Select(static rule => new TokenRule(RoleOf(rule.Role), rule.Prefix)),
+            ]);
+        }
+
         ConfigurationRules.Check(token);
         return token;
     }
+
+    private static TokenRole RoleOf(string name) =>
+        RoleNames.Parse(name) ?? throw new ConfigurationException($"The roles are {string.Join(", ", RoleNames.All)}.");
 
     private static Task RespondAsync(HttpContext context, ConfigurationChange change, ConfigurationResult result)
     {
@@ -153,5 +169,9 @@ internal sealed class ConfigurationRoutes(ConfigurationCopy configuration)
     private sealed record NewToken(string Name, string Role, string Sha256)
     {
         public string? Prefix { get; init; }
+
+        public NewRule[]? MoreRules { get; init; }
     }
+
+    private sealed record NewRule(string Role, string Prefix);
 }

@@ -1,7 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
+using System.IO.Hashing;
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Reads;
 using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
@@ -9,18 +12,28 @@ using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
 using Diststore.Redis.Commands;
 using Diststore.Server.Calls;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Net.Http.Headers;
 
 namespace Diststore.HttpApi.Endpoints;
 
 /// <summary><c>GET /v1/kv</c>: lists the cluster's keys page by page.</summary>
-internal sealed class ListRoutes(ClusterCalls cluster)
+internal sealed class ListRoutes(ClusterCalls cluster, ServerOptions options)
 {
     private const int DefaultLimit = 100;
 
     // A rough size in bytes, used both for the JSON around the list of keys and for the JSON of one listed key without
     // its value. The estimate only sets the initial capacity of a buffer.
     private const int OverheadBytes = 128;
+
+    // The position of a cached page moves with each write to any key. Its response follows after this time.
+    private static readonly TimeSpan MaxPositionAge = TimeSpan.FromMilliseconds(250);
+
+    private readonly ReadResponseWriter _responses = new(options);
+
+    // The responses of cached pages. Each lives as long as the keys of its page.
+    private readonly ConditionalWeakTable<ListedKey[], Rendered> _rendered = [];
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -47,6 +60,12 @@ internal sealed class ListRoutes(ClusterCalls cluster)
         string? values = parameters[4];
         string? count = parameters[5];
         byte[]? pattern = parameters[6] is { } match ? Encoding.UTF8.GetBytes(match) : null;
+        if (limitText == "0")
+        {
+            // Only the position, which reveals no key.
+            return ListAsync(context, ListQuery.OfTotals, pattern: null);
+        }
+
         IHeaderDictionary headers = context.Request.Headers;
         if (
             !ConsistencyHeaders.TryRead(
@@ -79,7 +98,7 @@ internal sealed class ListRoutes(ClusterCalls cluster)
 
         // A listing is either normal or strong. If the request asks for any consistency but the default, such as a
         // maximum age, the listing is strong, because a strong listing meets every requirement of freshness.
-        var query = new ListQuery(prefix, after, limit, IsStrong: !readOptions.AcceptsDefaultConsistency, fields);
+        var query = new ListQuery(prefix, after, limit, !readOptions.AcceptsDefaultConsistency, fields, readOptions);
         return ListAsync(context, query, pattern);
     }
 
@@ -143,6 +162,55 @@ internal sealed class ListRoutes(ClusterCalls cluster)
         }
 
         ListResult page = reply.Value;
+        Rendered rendered = FindOrRender(query, page, pattern, reply.Node);
+        ForwardReason reason = query.IsStrong ? ForwardReason.Request : page.ForwardReason;
+        var read = new ReadResult(
+            ReadOutcome.Found,
+            Entry: null,
+            reply.Node,
+            Detail: null,
+            page.Age,
+            reason,
+            page.IsStored
+        );
+        _responses.SetListingHeaders(context, read, rendered.ETag);
+        bool isUnchanged =
+            EntityTagHeaderValue.TryParseList(
+                context.Request.Headers.IfNoneMatch,
+                out IList<EntityTagHeaderValue>? known
+            ) && known.Any(tag => tag.Tag == "*" || rendered.ETag.AsSpan().EndsWith(tag.Tag));
+        if (isUnchanged)
+        {
+            context.Response.StatusCode = StatusCodes.Status304NotModified;
+            return;
+        }
+
+        context.Response.Headers.ContentType = KnownHeaders.Json;
+        await ResponseWriter.SendAsync(context, rendered.Body, ignoresMemoryLimit: false);
+    }
+
+    private Rendered FindOrRender(ListQuery query, ListResult page, byte[]? pattern, string node)
+    {
+        // All empty pages have the same array.
+        if (query.IsStrong || pattern is not null || page.Keys is [] || node != options.Name)
+        {
+            return Render(query, page, pattern);
+        }
+
+        if (
+            !_rendered.TryGetValue(page.Keys, out Rendered? rendered)
+            || (rendered.Position != page.Position && cluster.Time.GetElapsedTime(rendered.At) > MaxPositionAge)
+        )
+        {
+            rendered = Render(query, page, pattern);
+            _rendered.AddOrUpdate(page.Keys, rendered);
+        }
+
+        return rendered;
+    }
+
+    private Rendered Render(ListQuery query, ListResult page, byte[]? pattern)
+    {
         if (pattern is not null)
         {
             ListedKey[] matches = Array.FindAll(page.Keys, listed =>
@@ -152,7 +220,11 @@ internal sealed class ListRoutes(ClusterCalls cluster)
         }
 
         byte[] body = query.Fields == ListFields.Count ? CountJson(page) : KeysJson(page, query.Fields);
-        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, reply.Node);
+
+        // The tag is weak, because it leaves out the position at the end of the body.
+        int end = query.Fields == ListFields.Count ? body.Length : body.AsSpan().LastIndexOf("\"id\":"u8);
+        string tag = $"W/\"{XxHash128.HashToUInt128(body.AsSpan(0, end)):x32}\"";
+        return new Rendered(body, tag, page.Position, cluster.Time.GetTimestamp());
     }
 
     private static byte[] CountJson(ListResult page) =>
@@ -206,4 +278,7 @@ internal sealed class ListRoutes(ClusterCalls cluster)
             json.WriteString("id", page.Position.ToString());
         }
     }
+
+    // At is a timestamp.
+    private sealed record Rendered(byte[] Body, string ETag, LogPosition Position, long At);
 }

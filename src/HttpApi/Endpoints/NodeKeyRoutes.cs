@@ -103,8 +103,9 @@ internal sealed class NodeKeyRoutes(
         CancellationToken cancellationToken
     )
     {
-        string? prefix = RequestAccess.PrefixOf(context);
-        Reply<KeysResult> reply = await ReadWithRetriesAsync(start, prefix, cancellationToken);
+        PrefixSet readable = RequestAccess.ReadableOf(context);
+        string? firstPrefix = readable.IsAll ? null : readable.Prefixes.FirstOrDefault();
+        Reply<KeysResult> reply = await ReadWithRetriesAsync(start, firstPrefix, cancellationToken);
         if (reply.IsRefused)
         {
             // If the response has started, Problems.WriteAsync aborts the connection.
@@ -116,7 +117,7 @@ internal sealed class NodeKeyRoutes(
             return null;
         }
 
-        KeysResult page = prefix is null ? reply.Value : KeepKeysWithPrefix(reply.Value, prefix);
+        KeysResult page = readable.IsAll ? reply.Value : KeepReadable(reply.Value, readable);
         bool isFirstPage = start.After is null;
         if (isFirstPage)
         {
@@ -181,10 +182,11 @@ internal sealed class NodeKeyRoutes(
             .WaitAsync(cancellationToken);
     }
 
-    // The page may be empty although more keys follow. Its Next is null once no key with the prefix can follow.
-    private static KeysResult KeepKeysWithPrefix(KeysResult page, string prefix)
+    // The page may be empty although more keys follow. Its Next is null once no readable key can follow.
+    private static KeysResult KeepReadable(KeysResult page, PrefixSet readable)
     {
-        string[] keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal));
+        string[] keys = Array.FindAll(page.Keys, readable.Contains);
+        string prefix = readable.Prefixes.LastOrDefault("");
         bool isPastPrefix =
             page.Next is { } next
             && !next.StartsWith(prefix, StringComparison.Ordinal)

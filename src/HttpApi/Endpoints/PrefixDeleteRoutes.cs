@@ -2,6 +2,7 @@ using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Requests;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
+using Diststore.Server.Access;
 using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
@@ -72,7 +73,8 @@ internal sealed class PrefixDeleteRoutes(PrefixDeleter deleter)
             prefix,
             limit,
             context.GetClientGroup(),
-            context.RequestAborted
+            context.RequestAborted,
+            TokenPrincipal.NameOf(context)
         );
         byte[] body = JsonText.Serialize(new DeleteResponse(done.Deleted, done.HasMore));
         await ResponseWriter.WriteAsync(context, done.Result, requestedNode: null, (_, _) =>

@@ -41,7 +41,13 @@ internal sealed class RedisRoutes(ClusterCalls cluster)
             return;
         }
 
-        if (await QueryAsync(context, new ReadElements(key, offset, limit)) is { } json)
+        await RespondAsync(context, new ReadElements(key, offset, limit));
+    }
+
+    /// <summary>Responds with the JSON that a query replies.</summary>
+    public async Task RespondAsync(HttpContext context, Command query)
+    {
+        if (await QueryAsync(context, query) is { } json)
         {
             await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, json);
         }

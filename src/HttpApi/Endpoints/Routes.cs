@@ -25,6 +25,7 @@ internal static class Routes
         RedisRoutes redis = Create<RedisRoutes>(api);
         MapMetrics(api.MapGroup("").RequireAuthorization(RoleNames.Metrics).AbortedOnRevocation(), redis);
         MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation(), redis);
+        MapHistory(api, ActivatorUtilities.CreateInstance<HistoryRoutes>(app.ServiceProvider, redis));
         MapWrites(api.MapGroup("").RequireAuthorization(RoleNames.Write).CountedAs(RequestKind.Write));
         MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
@@ -77,6 +78,16 @@ internal static class Routes
         reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);
         reads.MapMethods("/v1/databases", GetOrHead, redis.ShowDatabasesAsync);
         reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
+    }
+
+    private static void MapHistory(IEndpointRouteBuilder api, HistoryRoutes history)
+    {
+        RouteGroupBuilder reads = api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation();
+        reads.MapMethods("/v1/history", GetOrHead, history.ShowPrefixAsync).WithKeys(KeySource.Handler);
+        reads.MapMethods("/v1/history/{**key}", GetOrHead, history.ShowKeyAsync).WithKeys(KeySource.Path);
+        api.MapDelete("/v1/history/{**key}", history.ForgetAsync)
+            .RequireAuthorization(RoleNames.Admin)
+            .WithKeys(KeySource.Path);
     }
 
     private static void MapWrites(IEndpointRouteBuilder writes)

@@ -61,8 +61,8 @@ internal sealed class ServiceRoutes(IClusterAdmin nodes, IClusterStats stats, Ti
             return Problems.WriteBadRequestAsync(context, problem);
         }
 
-        var principal = TokenPrincipal.Of(context);
-        var access = new AccessResponse(principal?.Name, principal?.Role ?? TokenRole.Admin, principal?.Prefix);
+        AccessToken? token = TokenPrincipal.Of(context)?.Token;
+        var access = new AccessResponse(token?.Name, token?.Role ?? TokenRole.Admin, token?.Prefix, token?.Rules ?? []);
         return ResponseWriter.WriteBodyAsync(
             context,
             KnownHeaders.Json,

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Configuration;
 using Diststore.HttpApi.Authorization;
 using Diststore.HttpApi.Responses;
 using Diststore.HttpApi.Routing;
@@ -9,8 +10,8 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.HttpApi.Middleware;
 
 /// <summary>
-/// Runs after ASP.NET's authorization has checked the role of the access token. If the token has a key prefix, limits
-/// the request to the keys that begin with that prefix. If the token is revoked while the request runs, aborts the
+/// Runs after ASP.NET's authorization has checked the role of the access token. If the token has rules, limits
+/// the request to the keys that they allow. If the token is revoked while the request runs, aborts the
 /// request, but only on a route with <c>RouteMetadata.AbortedOnRevocation</c>. Also refuses an idempotency key on a
 /// route that does not support one.
 /// </summary>
@@ -37,9 +38,9 @@ internal sealed class AccessMiddleware(
             return Task.CompletedTask;
         }
 
-        if (tokenOwner?.Prefix is not null || audit.RecordsAllRequestsOf(route))
+        if (tokenOwner is { Keys.Readable.IsAll: false } || audit.RecordsAllRequestsOf(route))
         {
-            var access = new RequestAccess(tokenOwner?.Prefix);
+            var access = new RequestAccess(tokenOwner?.Keys ?? KeyRights.All);
             context.Features.Set(access);
             if (access.CheckRoute(context) is { } denied)
             {

@@ -1,5 +1,6 @@
 using Diststore.Core.Model.Writes;
 using Diststore.HttpApi.Responses;
+using Diststore.Server.Access;
 using Diststore.Server.Calls;
 using Microsoft.AspNetCore.Http;
 
@@ -23,6 +24,11 @@ internal sealed class IdempotentWriter(TransactionSender sender)
             {
                 write = (Transaction)write.As(Attempt.Repeat);
             }
+        }
+
+        if (TokenPrincipal.NameOf(context) is { } writer)
+        {
+            write = write with { Writer = writer };
         }
 
         bool isRepeatedByClient = hasKey && headers.ContainsKey(KnownHeaders.IdempotencyPosition);

@@ -138,6 +138,12 @@ internal sealed record ApiProblem(
         refusal.Code switch
         {
             RefusalCode.Gone => new(StatusCodes.Status410Gone, ProblemType.Gone, refusal.Text, Node: node),
+            RefusalCode.NotCached => new(
+                StatusCodes.Status504GatewayTimeout,
+                ProblemType.NotCached,
+                refusal.Text,
+                Node: node
+            ),
             RefusalCode.Busy => Unavailable(ProblemType.Busy, refusal.Text, node),
             _ => Unavailable(ProblemType.ReadUnavailable, refusal.Text, node),
         };

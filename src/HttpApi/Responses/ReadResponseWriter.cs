@@ -85,6 +85,16 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         return Task.CompletedTask;
     }
 
+    /// <summary>Sets the headers of a listing, which says where it comes from as a value does.</summary>
+    public void SetListingHeaders(HttpContext context, in ReadResult read, string tag)
+    {
+        CountForwarded(context, read);
+        IHeaderDictionary headers = context.Response.Headers;
+        headers.ETag = tag;
+        headers.CacheControl = KnownHeaders.NoStore;
+        NodeHeaders.Set(headers, read);
+    }
+
     private async Task AwaitAndWriteAsync(HttpContext context, ValueTask<ReadResult> read)
     {
         ReadResult result = await read;

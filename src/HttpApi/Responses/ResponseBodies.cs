@@ -26,7 +26,7 @@ namespace Diststore.HttpApi.Responses;
 [JsonSerializable(typeof(int[]))] // for the extension "failed" of a problem
 internal sealed partial class ResponseBodies : JsonSerializerContext;
 
-internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix);
+internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix, TokenRule[] Rules);
 
 // File is the same configuration in the format of "diststore config apply", with the hashes of the tokens.
 internal sealed record ConfigurationResponse(
@@ -38,7 +38,7 @@ internal sealed record ConfigurationResponse(
 
 internal sealed record SettingBody(string Name, string Value, bool IsDefault);
 
-internal sealed record TokenBody(string Name, TokenRole Role, string Id, string? Prefix);
+internal sealed record TokenBody(string Name, TokenRole Role, string Id, string? Prefix, TokenRule[] Rules);
 
 internal sealed record ConfigurationChangeResponse(string[] Changes, bool MayRevoke, string[] Unconfirmed);
 

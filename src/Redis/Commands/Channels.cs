@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Protocol;
 using Diststore.Redis.Resp;
 
@@ -47,7 +48,7 @@ internal static class Channels
     public static bool IsSentinelEvent(byte[] name) => Array.Exists(SentinelEvents, known => Ascii.Equals(name, known));
 
     /// <summary>Returns the error if the arguments of a PUBLISH or an SPUBLISH are not allowed, or null.</summary>
-    public static string? CheckMessage(string allowedPrefix, byte[][] arguments)
+    public static string? CheckMessage(KeyRights rights, byte[][] arguments)
     {
         if (arguments[2].Length > Command.MaxBytes)
         {
@@ -60,19 +61,19 @@ internal static class Channels
             return "ERR this channel is reserved for the events of Sentinel";
         }
 
-        return CheckChannel(allowedPrefix, arguments[1], isPattern: false);
+        return CheckChannel(rights, arguments[1], isPattern: false, writes: true);
     }
 
     /// <summary>
-    /// Returns the error if a client may not use a channel or a pattern, or null. If the client's access token is
-    /// limited to a prefix of keys, the client's channels must begin with that prefix too.
+    /// Returns the error if a client may not use a channel or a pattern, or null. The rules of an access token hold for
+    /// channels as for keys.
     /// </summary>
-    public static string? CheckChannel(string allowedPrefix, byte[] name, bool isPattern)
+    public static string? CheckChannel(KeyRights rights, byte[] name, bool isPattern, bool writes = false)
     {
         ReadOnlySpan<byte> literalStart = isPattern ? Glob.PrefixOf(name) : name;
-        if (!literalStart.StartsWith(Encoding.UTF8.GetBytes(allowedPrefix)) && !IsSentinelEvent(name))
+        if (!rights.For(writes).Contains(literalStart) && !IsSentinelEvent(name))
         {
-            return $"NOPERM this access token is only for channels that begin with '{allowedPrefix}'";
+            return $"NOPERM this access token {rights.Describe(writes, "channels")}";
         }
 
         if (isPattern)
@@ -106,7 +107,7 @@ internal static class Channels
     // reply with the number of clients that have received it.
     private static void Publish(CommandContext context)
     {
-        CommandContext.RequireNoError(CheckMessage(context.Command.Scope?.AllowedPrefix ?? "", context.Arguments));
+        CommandContext.RequireNoError(CheckMessage(context.Command.Scope?.Rights ?? KeyRights.All, context.Arguments));
         context.Keys.Publish(new Message(context.Arguments[1], context.Arguments[2], context.Spec.Name == "spublish"));
         context.Reply.Integer(context.Keys.IsNested ? CountReceivers(context, context[1]) : 0);
     }
@@ -135,9 +136,7 @@ internal static class Channels
         context.Reply.Array(2 * (context.Count - 2));
         foreach (byte[] channel in context.Arguments[2..])
         {
-            CommandContext.RequireNoError(
-                CheckChannel(context.Command.Scope!.AllowedPrefix, channel, isPattern: false)
-            );
+            CommandContext.RequireNoError(CheckChannel(context.Command.Scope!.Rights, channel, isPattern: false));
             context.Reply.Bulk(channel);
             context.Reply.Integer(SubscribersOf(context, channel));
         }
@@ -166,9 +165,9 @@ internal static class Channels
             names.Add(name);
         }
 
-        string prefix = context.Command.Scope!.AllowedPrefix;
+        KeyRights rights = context.Command.Scope!.Rights;
         return names
             .Select(Encoding.Latin1.GetBytes)
-            .Where(name => CheckChannel(prefix, name, kind == SubscriptionKind.Pattern) is null);
+            .Where(name => CheckChannel(rights, name, kind == SubscriptionKind.Pattern) is null);
     }
 }

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
 using Diststore.Redis.Types;
@@ -91,18 +92,25 @@ internal sealed record DataCommandSpec(
         IsQueryWithOneKey && keys.Length == 1 ? Flags & ~(CommandFlags.Write | CommandFlags.Grows) : Flags;
 
     /// <summary>Returns the command for the primary.</summary>
-    public ClientCommand ToCommand(byte[][] arguments, string[] keys, int protocol, KeyScope? scope = null)
+    public ClientCommand ToCommand(
+        byte[][] arguments,
+        string[] keys,
+        int protocol,
+        KeyScope? scope = null,
+        string? writer = null
+    )
     {
         CommandFlags flags = FlagsFor(keys);
         flags |= ReadsValuesWith?.Invoke(arguments) == true ? CommandFlags.ReadsValues : 0;
-        return new ClientCommand(arguments, keys, flags, protocol, scope);
+        return new ClientCommand(arguments, keys, flags, protocol, scope) { Writer = writer };
     }
 
     /// <summary>
     /// Converts the keys of a command to their stored form, which has the prefix of the database. Returns the error, or
-    /// null. If <paramref name="allowedPrefix"/> does not allow a key, <paramref name="keys"/> has only that key.
+    /// null. A command that may write needs that right for all of its keys. If <paramref name="rights"/> do not allow a
+    /// key, <paramref name="keys"/> has only that key.
     /// </summary>
-    public string? FindKeys(byte[][] arguments, int database, string allowedPrefix, out string[] keys)
+    public string? FindKeys(byte[][] arguments, int database, KeyRights rights, out string[] keys)
     {
         KeySpec spec = Keys.In(arguments);
         int count = spec.CountIn(arguments);
@@ -118,11 +126,10 @@ internal sealed record DataCommandSpec(
                     + "and the prefix of databases 1 to 15 counts too; use a hash of it as the key";
             }
 
-            if (!key.StartsWith(allowedPrefix, StringComparison.Ordinal))
+            if (!rights.For(MayWrite).Contains(key))
             {
                 keys = [key];
-                return $"NOPERM this access token is only for keys that begin with '{allowedPrefix}', "
-                    + $"and this key is stored as '{key}'";
+                return $"NOPERM this access token {rights.Describe(MayWrite)}, and this key is stored as '{key}'";
             }
 
             keys[i] = key;

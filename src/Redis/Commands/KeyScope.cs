@@ -1,16 +1,17 @@
 using System.Text;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 
 namespace Diststore.Redis.Commands;
 
 /// <summary>The keys and channels that a client may use.</summary>
 /// <param name="Database">The database that the client has selected.</param>
-/// <param name="AllowedPrefix">The prefix that the client's access token requires; empty for none.</param>
+/// <param name="Rights">The rights of the client's access token.</param>
 [GenerateSerializer, Immutable, Alias("redis.keyscope")]
-internal sealed record KeyScope([property: Id(0)] int Database, [property: Id(1)] string AllowedPrefix)
+internal sealed record KeyScope([property: Id(0)] int Database, [property: Id(1)] KeyRights Rights)
 {
-    /// <summary>True if the client may use all keys of its database.</summary>
-    public bool HasWholeDatabase => Databases.PrefixOf(Database).StartsWith(AllowedPrefix, StringComparison.Ordinal);
+    /// <summary>True if the client may read all keys of its database.</summary>
+    public bool HasWholeDatabase => Rights.Readable.Contains(Databases.PrefixOf(Database));
 
     /// <summary>
     /// Returns the stored prefixes that together cover all allowed keys that can match a pattern, in order. A key is
@@ -35,17 +36,6 @@ internal sealed record KeyScope([property: Id(0)] int Database, [property: Id(1)
             prefixes = [plain]; // this prefix covers the encoded keys too
         }
 
-        return prefixes.Select(Narrow).OfType<string>().Order(KeyOrder.Instance);
-    }
-
-    // Returns the prefix of the allowed keys among those with a prefix; null if there are none.
-    private string? Narrow(string prefix)
-    {
-        if (prefix.StartsWith(AllowedPrefix, StringComparison.Ordinal))
-        {
-            return prefix;
-        }
-
-        return AllowedPrefix.StartsWith(prefix, StringComparison.Ordinal) ? AllowedPrefix : null;
+        return prefixes.SelectMany(Rights.Readable.Below).Order(KeyOrder.Instance);
     }
 }

@@ -95,7 +95,7 @@ internal sealed class ScriptCommands(Func<CommandContext, ScriptFlags, RedisCall
     private void Script(CommandContext context)
     {
         var scripts = new ScriptStore(context.Keys);
-        bool hasPrefix = context.Command.Scope!.AllowedPrefix.Length > 0;
+        bool hasPrefix = !context.Command.Scope!.Rights.Writable.IsAll;
         switch (context.OptionAt(1))
         {
             case "LOAD":

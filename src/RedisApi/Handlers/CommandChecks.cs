@@ -1,4 +1,5 @@
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Redis.Commands;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Sessions;
@@ -81,10 +82,10 @@ internal static class CommandChecks
             !dataSpec.Has(CommandFlags.Script) || session.Services.Configuration.Settings.AllowsScripts,
             "NOPERM scripts are turned off in this cluster; see Redis:Scripts"
         );
-        string prefix = session.User.Prefix;
+        KeyRights rights = session.User.Keys;
         if (dataSpec.Has(CommandFlags.Publish))
         {
-            CommandContext.RequireNoError(Channels.CheckMessage(prefix, command.Arguments));
+            CommandContext.RequireNoError(Channels.CheckMessage(rights, command.Arguments));
         }
 
         // A transaction counts the keys of all its commands, and the watched keys.
@@ -103,11 +104,17 @@ internal static class CommandChecks
             throw new CommandException($"ERR this command or its transaction may have at most {maxKeys} keys");
         }
 
-        string? error = dataSpec.FindKeys(command.Arguments, database, prefix, out string[] keys);
+        string? error = dataSpec.FindKeys(command.Arguments, database, rights, out string[] keys);
         command.Keys = keys;
         CommandContext.RequireNoError(error);
-        KeyScope? scope = dataSpec.Has(CommandFlags.Scans) ? new(database, prefix) : null;
-        command.Data = dataSpec.ToCommand(command.Arguments, keys, session.Replies.Protocol, scope);
+        KeyScope? scope = dataSpec.Has(CommandFlags.Scans) ? new(database, rights) : null;
+        command.Data = dataSpec.ToCommand(
+            command.Arguments,
+            keys,
+            session.Replies.Protocol,
+            scope,
+            session.User.TokenName
+        );
         CommandContext.Require(
             mayBeLarge || !session.Services.IsLarge(command.Data),
             "ERR the arguments of this command are too long"

@@ -23,12 +23,16 @@ internal sealed partial class FlushCommand(Session session, int? database)
 {
     private readonly FlushStep _step = new(
         database is { } number ? UnackedPops.IdPrefixOf(number) : "",
-        session.User.Prefix,
+        session.User.Keys.Writable,
         After: "",
         Database: database
-    );
+    )
+    {
+        Writer = session.User.TokenName,
+    };
 
     private bool _mayHaveDeleted;
+    private LogPosition? _start; // the position of the first page
 
     private RedisCalls Cluster => session.Services.Cluster;
 
@@ -45,7 +49,10 @@ internal sealed partial class FlushCommand(Session session, int? database)
             if (!await TryInOneStepAsync())
             {
                 await DeletePopsAsync();
-                await DeleteKeysAsync();
+                foreach (string prefix in _step.StoredPrefixes)
+                {
+                    await DeleteKeysAsync(prefix);
+                }
             }
 
             reply.Ok();
@@ -111,15 +118,9 @@ internal sealed partial class FlushCommand(Session session, int? database)
 
     // A page spares newer versions, so it may take effect at any time, and needs no client. A page with only newer keys
     // needs no write, so the flush is faster than the clients that add keys.
-    private async Task DeleteKeysAsync()
+    private async Task DeleteKeysAsync(string prefix)
     {
-        if (_step.StoredPrefix is not { } prefix)
-        {
-            return;
-        }
-
         var query = new ListQuery(prefix, After: null, ListQuery.MaxLimit, IsStrong: true);
-        LogPosition? start = null;
         while (!Cluster.Stopping.IsCancellationRequested)
         {
             // The commands behind the flush are dropped. Otherwise they would hold up their group for all this time.
@@ -129,14 +130,14 @@ internal sealed partial class FlushCommand(Session session, int? database)
             }
 
             ListResult page = await Cluster.ListOrThrowAsync(query, client: null);
-            start ??= page.Position;
+            _start ??= page.Position;
             string[] keys =
             [
-                .. page.Keys.Where(key => key.Version <= start).Select(static key => key.Key).Where(_step.Includes),
+                .. page.Keys.Where(key => key.Version <= _start).Select(static key => key.Key).Where(_step.Includes),
             ];
             if (keys is not [])
             {
-                await DeletePageAsync(new DeleteKeys(keys, start.Value));
+                await DeletePageAsync(new DeleteKeys(keys, _start.Value) { Writer = _step.Writer });
             }
 
             if (page.Next is null)

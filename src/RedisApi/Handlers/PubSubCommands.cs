@@ -72,7 +72,7 @@ internal sealed class PubSubCommands(string letter, SubscriptionKind kind)
             $"ERR a command may have at most {Command.MaxKeys} channels"
         );
         Array.ForEach(names, name =>
-            CommandContext.RequireNoError(Channels.CheckChannel(session.User.Prefix, name, isPattern: this == Patterns))
+            CommandContext.RequireNoError(Channels.CheckChannel(session.User.Keys, name, isPattern: this == Patterns))
         );
     }
 

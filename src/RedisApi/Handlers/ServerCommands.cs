@@ -63,7 +63,7 @@ internal static class ServerCommands
             $"ERR CONFIG SET failed: clients can change only {KeyEvents.Setting}"
         );
         CommandContext.Require(
-            session.User is { Rights: >= Rights.Write, Prefix: "" },
+            session.User is { Rights: >= Rights.Write, Keys.Writable.IsAll: true },
             "NOPERM all clients share this setting, so it needs an access token that may write all keys"
         );
         await session.Pipelines.SendAloneAsync(new SetEventFlags(KeyEvents.Parse(arguments[3])));

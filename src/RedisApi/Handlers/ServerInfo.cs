@@ -185,7 +185,7 @@ internal sealed class ServerInfo(Session session)
         $"db{number}:keys={_totals!.Counts.KeysOf(number)},expires={_totals.Counts.ExpiringOf(number)},avg_ttl=0";
 
     // The key counts are those of whole databases, so the client's access token must allow all keys of the database.
-    private bool MayCount(int number) => new KeyScope(number, session.User.Prefix).HasWholeDatabase;
+    private bool MayCount(int number) => new KeyScope(number, session.User.Keys).HasWholeDatabase;
 
     // These settings of Redis only describe how Diststore behaves.
     private void WriteSettings(byte[][] arguments, RespWriter reply)

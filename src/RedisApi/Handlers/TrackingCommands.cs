@@ -134,7 +134,7 @@ internal static class TrackingCommands
         // allow.
         Mailbox? subscriber = session.Services.MessageRouter.FindSubscriber(KeyTracker.Channel, redirect);
         CommandContext.Require(
-            subscriber?.AllowedPrefix == session.User.Prefix,
+            subscriber?.Readable == session.User.Keys.Readable,
             "ERR The client ID you want redirect to does not exist in this process, "
                 + $"or neither uses RESP3 with the same access token nor has subscribed to {KeyTracker.Channel}"
         );

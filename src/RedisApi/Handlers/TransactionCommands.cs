@@ -68,7 +68,10 @@ internal static class TransactionCommands
             session.Replies.Protocol,
             QueuedCommands: commands,
             Versions: [.. session.Watched.Values]
-        );
+        )
+        {
+            Writer = session.User.TokenName,
+        };
     }
 
     private static void Begin(Session session, byte[][] arguments, RespWriter reply)

@@ -255,10 +255,10 @@ internal sealed partial class KeyTracker(
         return key is null ? null : Encoding.Latin1.GetString(key);
     }
 
-    private static bool Matches(string stored, string? clientKey, string trackedPrefix, string tokenPrefix) =>
+    private static bool Matches(string stored, string? clientKey, string trackedPrefix, PrefixSet readable) =>
         clientKey is not null
         && clientKey.StartsWith(trackedPrefix, StringComparison.Ordinal)
-        && stored.StartsWith(tokenPrefix, StringComparison.Ordinal);
+        && readable.Contains(stored);
 
     // Called under the lock, like all methods that use the guarded fields.
     private ReportedKey[] KeysOf(Command[] pipeline, in PipelineOutcome outcome)
@@ -357,9 +357,7 @@ internal sealed partial class KeyTracker(
         }
 
         string? key = ClientKeyOf(stored);
-        return _trackedPrefixes
-            .NamesOf(client)
-            .Any(prefix => Matches(stored, key, prefix, client.Mailbox.AllowedPrefix));
+        return _trackedPrefixes.NamesOf(client).Any(prefix => Matches(stored, key, prefix, client.Mailbox.Readable));
     }
 
     // Returns whether a client needs the invalidation of a change now. The change may be held for later instead.
@@ -609,10 +607,10 @@ internal sealed partial class KeyTracker(
         {
             // An access token can limit its client to the keys with a prefix, which is independent of the tracked
             // prefix. Clients whose access tokens have the same prefix may see the same keys.
-            IEnumerable<IGrouping<string, Tracking>> byTokenPrefix = _trackedPrefixes
+            IEnumerable<IGrouping<PrefixSet, Tracking>> byTokenPrefix = _trackedPrefixes
                 .Of(prefix)
-                .GroupBy(static client => client.Mailbox.AllowedPrefix);
-            foreach (IGrouping<string, Tracking> clients in byTokenPrefix)
+                .GroupBy(static client => client.Mailbox.Readable);
+            foreach (IGrouping<PrefixSet, Tracking> clients in byTokenPrefix)
             {
                 Broadcast(
                     clients,

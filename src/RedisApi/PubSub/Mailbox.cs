@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Entries;
 using Diststore.Redis.Resp;
 using Diststore.RedisApi.Cluster;
 
@@ -22,17 +23,11 @@ internal sealed record Push(byte[] Header, byte[] Tail, long Position, long Even
 
 /// <summary>The pushes that wait for one connection. Thread-safe.</summary>
 /// <param name="id">The id of the connection's session.</param>
-/// <param name="allowedPrefix">The prefix of the client's access token.</param>
+/// <param name="readable">The keys that the client's access token may read.</param>
 /// <param name="group">The client's group.</param>
 /// <param name="disconnect">Closes the connection soon, because it would miss a push.</param>
 /// <param name="forceDisconnect">Closes the connection soon, because it reads too slowly.</param>
-internal sealed class Mailbox(
-    long id,
-    string allowedPrefix,
-    ClientGroup group,
-    Action disconnect,
-    Action forceDisconnect
-)
+internal sealed class Mailbox(long id, PrefixSet readable, ClientGroup group, Action disconnect, Action forceDisconnect)
 {
     /// <summary>If the waiting pushes have this many bytes on the wire, the next one disconnects the client.</summary>
     public const int MaxLagBytes = 16 << 20;
@@ -46,7 +41,7 @@ internal sealed class Mailbox(
 
     public long SessionId => id;
 
-    public string AllowedPrefix => allowedPrefix;
+    public PrefixSet Readable => readable;
 
     public ClientGroup Group => group;
 

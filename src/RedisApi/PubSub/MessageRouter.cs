@@ -174,7 +174,7 @@ internal sealed partial class MessageRouter(RedisCalls cluster, PushMessages pus
         );
 
     // Events name the keys of all clients, so an access token with a prefix gets none.
-    private static bool MayGetEvents(Mailbox mailbox) => mailbox.AllowedPrefix.Length == 0;
+    private static bool MayGetEvents(Mailbox mailbox) => mailbox.Readable.IsAll;
 
     private static bool WantsEvents(Mailbox mailbox, IEnumerable<string> names, SubscriptionKind kind) =>
         MayGetEvents(mailbox)

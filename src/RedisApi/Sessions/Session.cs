@@ -232,7 +232,7 @@ internal sealed class Session : IPipelineClient
         {
             if (Mailbox is null)
             {
-                Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect, ForceDisconnect);
+                Mailbox = new Mailbox(Id, User.Keys.Readable, Group, Disconnect, ForceDisconnect);
                 Services.Pushes.Add(Mailbox);
             }
 
@@ -266,7 +266,7 @@ internal sealed class Session : IPipelineClient
         lock (_mailboxLock)
         {
             StopListening();
-            Mailbox = new Mailbox(Id, User.Prefix, Group, Disconnect, ForceDisconnect);
+            Mailbox = new Mailbox(Id, User.Keys.Readable, Group, Disconnect, ForceDisconnect);
             Services.Monitors.Add(Mailbox);
             IsMonitor = true;
         }

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Configuration;
+
 namespace Diststore.RedisApi.Sessions;
 
 /// <summary>The rights of a client. Each level includes the lower ones.</summary>
@@ -11,11 +13,13 @@ internal enum Rights
 }
 
 /// <summary>The access token of a client.</summary>
-/// <param name="Name">The token's name; "default" without a token.</param>
-/// <param name="Prefix">The prefix that the token requires of stored keys and of channels; empty for none.</param>
+/// <param name="TokenName">The token's name; null without a token.</param>
+/// <param name="Keys">The stored keys and the channels that the token may use.</param>
 /// <param name="Rights">The token's rights; all rights if the server requires no token.</param>
-internal sealed record User(string Name, string Prefix, Rights Rights)
+internal sealed record User(string? TokenName, KeyRights Keys, Rights Rights)
 {
+    public string Name => TokenName ?? "default";
+
     /// <summary>
     /// Returns whether this user may see the connections and commands of another. Their names and arguments can reveal
     /// keys, so only an admin sees those of other access tokens.

@@ -42,8 +42,8 @@ public sealed class TokenPrincipal(AccessToken token) : ClaimsPrincipal(Identity
     /// <inheritdoc cref="AccessToken.Name"/>
     public string Name => token.Name;
 
-    /// <inheritdoc cref="AccessToken.Prefix"/>
-    public string? Prefix => token.Prefix;
+    /// <summary>The keys that the token may use.</summary>
+    public KeyRights Keys { get; } = KeyRights.Of(token.Rules);
 
     /// <summary>A cancellation token that is cancelled when the access token is no longer valid.</summary>
     public CancellationToken Revoked => _revoked.Token;

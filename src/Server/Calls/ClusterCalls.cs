@@ -120,18 +120,23 @@ public class ClusterCalls
         return MultiGetResult.Failed(result.Read with { Detail = wait.Reason });
     }
 
-    /// <summary>Lists a page of keys.</summary>
+    /// <summary>Lists a page of keys. Local caches can answer during an outage.</summary>
     public ValueTask<Reply<ListResult>> ListAsync(ListQuery query, IWaitingClient client) =>
-        RepeatAsync(() => Store.ListAsync(query), client);
+        RepeatAsync(() => Store.ListAsync(query), client, triesAtOnce: !query.IsStrong);
 
     /// <summary>Repeats a call that changes nothing, while it may still succeed and its wait lasts.</summary>
-    public async ValueTask<Reply<T>> RepeatAsync<T>(Func<ValueTask<Reply<T>>> call, IWaitingClient? client)
+    public async ValueTask<Reply<T>> RepeatAsync<T>(
+        Func<ValueTask<Reply<T>>> call,
+        IWaitingClient? client,
+        bool triesAtOnce = false
+    )
     {
         RequestWait wait = BeginRead(client);
-        while (await wait.BeginAttemptAsync())
+        while (triesAtOnce || await wait.BeginAttemptAsync())
         {
+            triesAtOnce = false;
             Reply<T> reply = await wait.ResultOfAsync(call(), Unanswered);
-            if (!reply.IsRefused || reply.Refusal.Code == RefusalCode.TooLarge)
+            if (!reply.IsRefused || reply.Refusal.Code is RefusalCode.TooLarge or RefusalCode.NotCached)
             {
                 return reply;
             }

@@ -29,14 +29,16 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
     /// <param name="limit">The maximum number of keys.</param>
     /// <param name="clientGroup">See <see cref="AbandonedWrites"/>.</param>
     /// <param name="clientGone">Cancelled when the client hangs up. It counts only until the first page.</param>
+    /// <param name="writer">See <see cref="Transaction.Writer"/>.</param>
     public Task<PrefixDeleteResult> DeleteAsync(
         string prefix,
         int limit,
         object clientGroup,
-        CancellationToken clientGone
+        CancellationToken clientGone,
+        string? writer = null
     ) =>
         _running.RunAsync(
-            () => DeletePagesAsync(prefix, limit, clientGroup, clientGone),
+            () => DeletePagesAsync(prefix, limit, clientGroup, writer, clientGone),
             static () => Failed(WriteOutcome.Busy, "too many deletes by prefix are running", deleted: 0)
         );
 
@@ -52,6 +54,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
         string prefix,
         int limit,
         object clientGroup,
+        string? writer,
         CancellationToken clientGone
     )
     {
@@ -73,7 +76,7 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
             IEnumerable<Write> deletes = page
                 .Value.Keys.Where(listed => listed.Version <= start && !IsSpared(listed.Key))
                 .Select(static listed => new Write(listed.Key, Value: null, Condition: Condition.Is(listed.Version)));
-            WriteResult[] results = await SendAsync(deletes, Transaction.MaxOperations, clientGroup);
+            WriteResult[] results = await SendAsync(deletes, Transaction.MaxOperations, clientGroup, writer);
             deleted += results.Sum(static one =>
                 one.Results?.Count(static key => key.Outcome == WriteOutcome.Deleted) ?? 0
             );
@@ -103,20 +106,29 @@ public sealed class PrefixDeleter(ClusterCalls cluster, TransactionSender sender
     }
 
     // A key that has changed fails its whole transaction, whose deletes are then sent one by one.
-    private async Task<WriteResult[]> SendAsync(IEnumerable<Write> deletes, int perTransaction, object clientGroup)
+    private async Task<WriteResult[]> SendAsync(
+        IEnumerable<Write> deletes,
+        int perTransaction,
+        object clientGroup,
+        string? writer
+    )
     {
         WriteResult[][] results = await Task.WhenAll(deletes.Chunk(perTransaction).Select(SendChunkAsync));
         return [.. results.SelectMany(static ofChunk => ofChunk)];
 
         async Task<WriteResult[]> SendChunkAsync(Write[] chunk)
         {
-            WriteResult result = await sender.SendAsync(new Transaction(chunk, Conditions: []), clientGroup, default);
+            WriteResult result = await sender.SendAsync(
+                new Transaction(chunk, Conditions: [], Writer: writer),
+                clientGroup,
+                default
+            );
             if (result.Outcome != WriteOutcome.ConditionFailed)
             {
                 return [result];
             }
 
-            return chunk.Length == 1 ? [] : await SendAsync(chunk, perTransaction: 1, clientGroup);
+            return chunk.Length == 1 ? [] : await SendAsync(chunk, perTransaction: 1, clientGroup, writer);
         }
     }
 }

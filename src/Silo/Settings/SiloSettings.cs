@@ -31,6 +31,8 @@ internal sealed record SiloSettings : CommonSettings
 
     public DataOptions Data { get; init; } = new();
 
+    public HistoryOptions History { get; } = new();
+
     public MulticastOptions Multicast { get; } = new();
 
     public MastersOptions Masters { get; } = new();
@@ -40,6 +42,7 @@ internal sealed record SiloSettings : CommonSettings
         {
             ["Silo"] = Silo,
             ["Data"] = Data,
+            ["History"] = History,
             ["Multicast"] = Multicast,
             ["Masters"] = Masters,
         };

@@ -33,8 +33,10 @@ internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt
 /// </summary>
 internal static class BackupFile
 {
-    /// <summary>Increase this if the format changes. Backups of other formats cannot be read.</summary>
-    public const int Format = 5;
+    /// <summary>Increase this if the format changes. Backups of unknown formats are refused.</summary>
+    public const int Format = 6;
+
+    private const int OldestFormat = 5; // it has no histories, and is otherwise the same
 
     private const int MaxRowBytes = 1 << 30;
     private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read
@@ -96,9 +98,11 @@ internal static class BackupFile
             }
 
             int format = ReadInt();
-            if (format != Format)
+            if (format is < OldestFormat or > Format)
             {
-                throw new InvalidDataException($"another release wrote it (format {format}, this one reads {Format})");
+                throw new InvalidDataException(
+                    $"another release wrote it (format {format}, this one reads {OldestFormat} to {Format})"
+                );
             }
 
             long madeAt = BinaryPrimitives.ReadInt64BigEndian(ReadBytes(sizeof(long)));

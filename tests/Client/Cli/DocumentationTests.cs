@@ -71,7 +71,7 @@ public sealed partial class DocumentationTests
         foreach (DocumentedLine line in lines.DistinctBy(static line => (line.Text, line.Shown)))
         {
             // They never end or need Redis, and have their own tests.
-            string[] skipped = ["cluster --watch", "--follow", "redis://", "--match"];
+            string[] skipped = ["cluster --watch", "--follow", "redis://", "--match", " -- ./"];
             if (Array.Exists(skipped, part => Has(line.Text, part)))
             {
                 continue;
@@ -150,7 +150,7 @@ public sealed partial class DocumentationTests
 
     private static Terminal Nowhere() => new(Stream.Null, Stream.Null, TextWriter.Null, TextWriter.Null);
 
-    [GeneratedRegex("diststore (init|join|token|config)")]
+    [GeneratedRegex("diststore (init|join|token|config|apply|history|rollback|lock)")]
     private static partial Regex SetupCommand();
 
     // Matches every host and port. Otherwise an example would call a machine in the tester's network.

@@ -11,6 +11,7 @@ using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
+using Diststore.Redis.Commands.History;
 
 namespace Diststore.Tests.Common.Http;
 
@@ -184,7 +185,11 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
             return new(Refusal.Unavailable(failure.Detail ?? "no master answers"));
         }
 
-        byte[] reply = request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [];
+        byte[] reply = request.Commands.FirstOrDefault() switch
+        {
+            ReadHistory => """{"now":"2026-01-01T00:00:00Z","keys":[],"next":null}"""u8.ToArray(),
+            _ => request.ListKeys() is [] ? """{"queues":[]}"""u8.ToArray() : [],
+        };
         var result = new PipelineResult([new CommandResult(CommandStatus.Ok, reply)], Versions: []);
         return new(new Reply<PipelineResult[]>([result]));
     }
@@ -335,7 +340,8 @@ internal sealed class FakeStore : IDiststore, INamedNodeEntries, IClusterAdmin, 
         [
             .. Replicated
                 .Values.Where(entry =>
-                    entry.Key.StartsWith(query.Prefix, StringComparison.Ordinal)
+                    query.Fields != ListFields.Totals
+                    && entry.Key.StartsWith(query.Prefix, StringComparison.Ordinal)
                     && (query.After is null || KeyOrder.Instance.Compare(entry.Key, query.After) > 0)
                 )
                 .OrderBy(entry => entry.Key, KeyOrder.Instance)

@@ -1,5 +1,6 @@
 using System.Text;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Core.Model.Entries;
 using Diststore.Redis;
 using Diststore.Redis.Commands;
@@ -14,8 +15,8 @@ internal static class TestCommands
     {
         byte[][] arguments = Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes);
         var info = (DataCommandSpec)DataCommands.Table.Find(arguments)!;
-        Assert.Null(info.FindKeys(arguments, database: 0, allowedPrefix: "", out string[] keys));
-        KeyScope? scope = info.Has(CommandFlags.Scans) ? new KeyScope(Database: 0, AllowedPrefix: "") : null;
+        Assert.Null(info.FindKeys(arguments, database: 0, KeyRights.All, out string[] keys));
+        KeyScope? scope = info.Has(CommandFlags.Scans) ? new KeyScope(Database: 0, KeyRights.All) : null;
         return info.ToCommand(arguments, keys, protocol: 2, scope);
     }
 
@@ -25,7 +26,7 @@ internal static class TestCommands
             arguments,
             keys,
             protocol: 2,
-            new KeyScope(Database: 0, prefix)
+            new KeyScope(Database: 0, new KeyRights(new(prefix), new(prefix)))
         );
 
     /// <summary>Returns the reply with spaces for its line ends.</summary>
@@ -36,7 +37,7 @@ internal static class TestCommands
     public static List<Entry> Commit(this KeySpace keys)
     {
         List<Entry> changes = [];
-        keys.TakeChanges(changes.Add);
+        keys.TakeChanges((entry, _) => changes.Add(entry));
         changes.ForEach(entry => keys.Stored[entry.Key] = KeyState.Of(entry));
         return changes;
     }

@@ -212,7 +212,11 @@ public sealed class WitnessTests(ITestOutputHelper output) : IAsyncLifetime
         await primary.Http.WaitForEventAsync($"{witness.Name} cannot keep the log of a witness");
         await primary.Http.WaitForEventAsync(Dropped);
         await _load.WaitForProgressAsync();
-        await witness.WaitForLogAsync("has stopped copying the data");
+        if (!isFilledByOtherFile)
+        {
+            await witness.WaitForLogAsync("has stopped copying the data");
+        }
+
         await _load.CheckAsync(witness);
 
         former.Start();

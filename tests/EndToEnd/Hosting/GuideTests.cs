@@ -19,7 +19,6 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
     private const int Nodes = 3;
     private const string SharedData = "docs/guides/shared-data.md";
     private const string SessionsCachesLocks = "docs/guides/sessions-caches-locks.md";
-    private const string FeatureFlags = "samples/FeatureFlags/Program.cs";
 
     private readonly TempDirectory _directory = new();
 
@@ -58,9 +57,6 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
     }
 
     [SkippableFact]
-    public Task The_guide_to_shared_data_prints_what_it_shows() => RunAsync(SharedData);
-
-    [SkippableFact]
     public async Task The_guide_to_job_queues_prints_what_it_shows()
     {
         SkipWithout("sidekiq");
@@ -83,7 +79,7 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
     [Theory]
     [InlineData(SharedData)]
     [InlineData(SessionsCachesLocks)]
-    public void The_code_in_CSharp_is_a_whole_sample_or_a_part_of_the_shop(string page)
+    public void The_code_in_CSharp_is_a_part_of_the_shop(string page)
     {
         string shop = Indentation().Replace(Read("samples/Shop/Program.cs"), "");
         string[] blocks =
@@ -95,9 +91,7 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
         ];
 
         Assert.NotEmpty(blocks);
-        Assert.All(blocks.Except([Read(FeatureFlags)]), block =>
-            Assert.Contains(Indentation().Replace(block, ""), shop, StringComparison.Ordinal)
-        );
+        Assert.All(blocks, block => Assert.Contains(Indentation().Replace(block, ""), shop, StringComparison.Ordinal));
     }
 
     [Theory]
@@ -150,9 +144,7 @@ public sealed partial class GuideTests(GuideTests.NodePackages packages)
             ["639"] = localCachePort,
             ["500"] = FreePortForEachNode(), // the web servers of an example
         };
-        string builtFlags = $"dotnet {Programs.Built("samples/FeatureFlags", "FeatureFlags")}";
         string page = MovePorts(Read(path), firstPortOfKind)
-            .Replace("$ dotnet run --project ../flags", $"$ {builtFlags}", StringComparison.Ordinal)
             .Replace("$ python3 ", $"$ {RedisProgramsTests.Python} ", StringComparison.Ordinal);
         Transcript transcript = Transcript.Read(page);
         Assert.NotEmpty(transcript.Shown);

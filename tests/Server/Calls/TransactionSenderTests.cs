@@ -495,7 +495,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
     public async Task A_delete_by_prefix_that_fails_midway_does_not_say_that_nothing_was_done()
     {
         await StartAsync();
-        await Task.WhenAll(Enumerable.Range(0, 100).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
+        await Task.WhenAll(Enumerable.Range(0, 300).Select(number => SendAsync(Put($"p/{number:0000}", "1"))));
         _store.OnTransactions = async request =>
             request.ListKeys().Contains("p/0000")
                 ? await _server.Node.WriteAsync(new TransactionGroup(request.ListTransactions()[..1]))
@@ -504,7 +504,7 @@ public sealed class TransactionSenderTests : IAsyncLifetime, IDisposable
                     Outcome = WriteOutcome.OverQuota,
                 };
 
-        PrefixDeleteResult result = await DeleteAsync("p/", limit: 100);
+        PrefixDeleteResult result = await DeleteAsync("p/", limit: 300);
 
         Assert.Equal(
             (WriteOutcome.Unknown, Transaction.MaxOperations, true),

@@ -114,7 +114,7 @@ public sealed class BadInputTests : IAsyncLifetime
             data.Add("GET", "/v1/changes?" + query, 400, word);
         }
 
-        data.Add("GET", "/v1/kv?limit=0", 400, "limit");
+        data.Add("GET", "/v1/kv?limit=00x", 400, "limit");
         data.Add("GET", "/v1/kv?limit=1001", 400, "limit");
         data.Add("GET", "/v1/kv?limit=x", 400, "limit");
         data.Add("GET", "/v1/kv?limit=-1", 400, "limit");

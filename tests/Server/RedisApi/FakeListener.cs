@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text;
+using Diststore.Core.Model.Configuration;
 using Diststore.RedisApi;
 using Diststore.RedisApi.Cluster;
 using Diststore.RedisApi.Sessions;
@@ -57,7 +58,7 @@ internal sealed class FakeListener : IClient
         return TakeReplies();
     }
 
-    public User? Authenticate(string name, string? token) => new(name, Prefix: "", Rights.Write);
+    public User? Authenticate(string name, string? token) => new(name, KeyRights.All, Rights.Write);
 
     public bool TryHold(int furtherBytes, bool isWriteDone = false) =>
         isWriteDone || Session.Replies.Length + furtherBytes <= MaxReplyBytes;

@@ -15,7 +15,13 @@ public sealed class ConfigurationTests
             [
                 new("prometheus", TokenRole.Metrics, new string('1', 64)),
                 new("reports", TokenRole.Read, new string('2', 64)),
-                new("shop", TokenRole.Write, new string('3', 64), Prefix: "shop/"),
+                new(
+                    "shop",
+                    TokenRole.Write,
+                    new string('3', 64),
+                    Prefix: "shop/",
+                    MoreRules: [new(TokenRole.Read, "flags/")]
+                ),
                 new("admin", TokenRole.Admin, new string('4', 64), IsFromFile: true),
             ],
             Revoked: ["55555555"],
@@ -29,6 +35,7 @@ public sealed class ConfigurationTests
                 ["Redis:EvictableDatabases"] = "1,2",
                 ["Redis:AllowFlush"] = "true",
                 ["Redis:Scripts"] = "false",
+                ["History:Prefixes"] = "a/,b/",
             }
         );
 
@@ -46,7 +53,7 @@ public sealed class ConfigurationTests
         using TempDirectory copy = FrozenFiles.Copy("configuration", release);
         var file = new ConfigurationFile(copy.Path);
         (ClusterConfiguration read, CopyOrigin origin) = file.Read()!;
-        AssertIsSample(read);
+        AssertIsSample(read, release);
 
         file.Save(new(read with { Revoked = [.. read.Revoked, "66666666"] }, origin));
         Assert.Equal(["55555555", "66666666"], file.Read()!.Configuration.Revoked);
@@ -71,16 +78,18 @@ public sealed class ConfigurationTests
         Assert.Equal(frozen, File.ReadAllText(copy["listed-tokens"]));
     }
 
-    internal static void AssertIsSample(ClusterConfiguration read)
+    internal static void AssertIsSample(ClusterConfiguration read, string release)
     {
+        // The first release had neither further rules nor histories.
+        bool isFirst = release == FrozenFiles.FirstRelease;
         Assert.Equal(Sample.Version, read.Version);
-        Assert.Equal(Sample.Tokens, read.Tokens);
+        Assert.Equal(Sample.Tokens.Select(token => isFirst ? token with { MoreRules = null } : token), read.Tokens);
         Assert.Equal(Sample.Revoked, read.Revoked);
         Assert.Equal(Enum.GetValues<TokenRole>(), read.Tokens.Select(static token => token.Role));
 
         // A node ignores a setting that it does not know. So a renamed one would silently get its default.
         Assert.Equal(
-            Sample.Settings,
+            Sample.Settings.Where(setting => !isFirst || setting.Key != "History:Prefixes").ToDictionary(),
             ClusterSettings.Of(read).Values.Except(ClusterSettings.Default.Values).ToDictionary()
         );
     }

@@ -156,7 +156,12 @@ public sealed class StoreSamples : IAsyncLifetime
     private static async Task FillPrimaryAsync(RocksStore store, TestTime time)
     {
         await using (
-            var server = await RedisTestServer.StartAsync(nodeTime: time, pageBytes: PageBytes, disk: _ => store)
+            var server = await RedisTestServer.StartAsync(
+                settings: static usual => usual with { HistoryKeys = new("config/") },
+                nodeTime: time,
+                pageBytes: PageBytes,
+                disk: _ => store
+            )
         )
         {
             await WriteEntriesAsync(server, store);
@@ -206,6 +211,8 @@ public sealed class StoreSamples : IAsyncLifetime
         [
             $"MSET short value long {LongText} deleted 1 deleted-by-pending 1 schl\u00c3\u00bcssel \u00ff\0",
             "DEL deleted",
+            "SET config/a former",
+            "DEL config/a",
             $"SET expiring value EXAT {Later.ToUnixTimeSeconds()}",
             "SET expired value EX 1",
             "PFADD visitors a b c",

@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Security.Cryptography;
+using System.Text;
 using Diststore.Cluster.Replication.Idempotency;
 using Diststore.Core.Model.Commands;
 using Diststore.Core.Model.Entries;
@@ -7,6 +8,7 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Model.Writes;
+using Diststore.Redis.Commands.History;
 using Diststore.Redis.Types;
 using Diststore.Storage;
 using Diststore.Storage.Bindings;
@@ -43,6 +45,28 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
                 (db.Get(ColumnFamily.Meta, name) ?? learner.Get(ColumnFamily.Meta, name)) is not null,
                 $"no sample has the row {RowFormat.DecodeText(name)}"
             );
+    }
+
+    [Fact]
+    public async Task The_history_of_the_sample_is_read()
+    {
+        using TempDirectory copy = FrozenFiles.Copy("primary");
+        await using RocksStore store = RocksStore.Open(OptionsOf(copy.Path, _time));
+        using IKeyReader snapshot = store.OpenSnapshot();
+        var keys = new KeySpace([], RecordedAt, _time, new Random(0)) { Store = snapshot };
+
+        CommandResult result = new Redis.CommandEngine().Execute(new ReadHistory("config/", IsKey: false), keys);
+
+        string json = Encoding.UTF8.GetString(result.Reply!);
+        Assert.StartsWith(
+            """{"now":"2026-01-02T03:04:05Z","completeSince":"2025-12-03T03:04:05Z",""",
+            json,
+            StringComparison.Ordinal
+        );
+        Assert.Matches(
+            """\[{"time":"2026-01-02T03:04:05Z",.*"deleted":true,.*"value":"Zm9ybWVy"}},{.*"deleted":false}]""",
+            json
+        );
     }
 
     [Fact]
@@ -200,7 +224,9 @@ public sealed class StoreTests : IClassFixture<StoreSamples>
             ])
         );
         await Eventually.TrueAsync("all deferred tasks are done", async () =>
-            (await ReadLiveEntriesAsync(store)).All(static entry => SystemKeys.TaskKindOf(entry.Key) == TaskKind.None)
+            (await ReadLiveEntriesAsync(store)).All(static entry =>
+                SystemKeys.TaskKindOf(entry.Key) is TaskKind.None or TaskKind.TrimHistory
+            )
         );
         Assert.InRange(await CountAsync(store, trimmed), 1, trimmedPages - 1);
         await AssertNoPagesWithoutKeyAsync(store);

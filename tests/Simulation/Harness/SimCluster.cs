@@ -93,6 +93,7 @@ internal sealed partial class SimCluster
         _settings = _settings with
         {
             MinInSync = options.MinInSync,
+            HistoryKeys = options.HasHistory ? SimHistories.Keys : default,
             LargeLimits = options.HasLargeCommands
                 ? CommandLimits.Large(SimRedisClients.MaxCommandTime, bytes: 128 << 20)
                 : null,

@@ -1,5 +1,6 @@
 using Diststore.Cluster.Caching;
 using Diststore.Cluster.Gateways;
+using Diststore.Core.Model;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Reads;
 using Diststore.Core.Model.Writes;
@@ -25,6 +26,7 @@ internal sealed class SimGateway(
     private Router<SimNodeConnection> _router = null!;
     private TransactionSender _sender = null!;
     private CachedReads _reads = null!;
+    private CachedListings _listings = null!;
     private LocalCache? _cache;
 
     public NodePool<SimNodeConnection> Pool { get; private set; } = null!;
@@ -69,6 +71,11 @@ internal sealed class SimGateway(
         _sender = new(cluster, new WriteCalls(cluster, Pump.Random));
         _cache = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(_cache, Name, SimCluster.MaxStaleness, _clock, FetchAsync, FetchManyAsync);
+        _listings = new CachedListings(_cache, Name, SimCluster.MaxStaleness, _clock, query =>
+            _router.AskAsync(query.IsStrong ? Destination.Primary : Destination.AnyNode, connection =>
+                connection.CallAsync(node => node.ListAsync(query))
+            )
+        );
         var refresher = new CacheRefresher(_cache, _clock, () => Pool.NodeCount, _reads.RefreshAsync);
         var poller = new GatewayInvalidationPoller(_cache, SimCluster.MaxStaleness, _clock, PollAsync);
         Service = this;
@@ -101,6 +108,10 @@ internal sealed class SimGateway(
             Hits += read is { Outcome: ReadOutcome.Found, Node: var node } && node == Name ? 1 : 0;
             return read;
         });
+
+    /// <summary>Reads a bounded listing. The task completes on the gateway's scheduler.</summary>
+    public Task<Reply<ListResult>> ListAsync(ListQuery query) =>
+        RunOnSchedulerAsync(() => _listings.ListAsync(query).AsTask());
 
     /// <summary>Writes with or without an idempotency key, as a new HTTP client does, and caches the result.</summary>
     public Task<WriteResult> WriteAsync(Write write, bool hasKey) =>

@@ -27,6 +27,9 @@ internal sealed record SimOptions
     /// <summary>True to change <c>MinInSync</c> and the quota during the faults.</summary>
     public bool ChangesSettings { get; init; }
 
+    /// <summary>True if the keys of the usual clients have a history.</summary>
+    public bool HasHistory { get; init; }
+
     /// <summary>True to restore a backup once.</summary>
     public bool Restores { get; init; }
 

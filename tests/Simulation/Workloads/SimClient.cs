@@ -1,4 +1,5 @@
 using System.Net;
+using Diststore.Core.Model.Configuration;
 using Diststore.RedisApi;
 using Diststore.RedisApi.Sessions;
 
@@ -62,7 +63,7 @@ internal class SimClient : IClient
         return SimRedisClients.LinesOf(Session.Replies.Take());
     }
 
-    public User Authenticate(string name, string? token) => new(name, Prefix: "", Rights.Admin);
+    public User Authenticate(string name, string? token) => new(name, KeyRights.All, Rights.Admin);
 
     public bool TryHold(int furtherBytes, bool isWriteDone = false) => true;
 

@@ -60,6 +60,9 @@ internal sealed class SimClients(
 
     public int AbsenceHits { get; private set; }
 
+    /// <summary>The listings that a node without the data, or the gateway, has answered from its local cache.</summary>
+    public int ListingHits { get; private set; }
+
     public int Swaps { get; private set; }
 
     public long LastAcknowledgedAt { get; private set; }
@@ -112,6 +115,27 @@ internal sealed class SimClients(
                 );
             }
         });
+    }
+
+    /// <summary>Starts a client at each node and at the gateway. Each listed key must satisfy the rules of a read.</summary>
+    public void StartListing(SimGateway gateway)
+    {
+        foreach (SimNode? node in nodes.Append(null))
+        {
+            var scheduler = new SimScheduler(pump, $"client-listing-{node?.Name}", 197);
+            var clock = new SimClock(pump, scheduler, 1, TimeSpan.Zero);
+            scheduler.Post(async () =>
+            {
+                while (!IsStopped)
+                {
+                    await Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(1, MaxPauseMilliseconds)), clock);
+                    if (node is not { IsResponsive: false })
+                    {
+                        await ListAsync(node, gateway, clock);
+                    }
+                }
+            });
+        }
     }
 
     /// <summary>
@@ -387,6 +411,49 @@ internal sealed class SimClients(
         }
 
         return result;
+    }
+
+    // A prefix of a single key often stays unchanged for longer than the bound, so that a wrong page shows.
+    private async Task ListAsync(SimNode? node, SimGateway gateway, TimeProvider clock)
+    {
+        long arrived = pump.Now;
+        bool expires = pump.Random.Next(5) == 0;
+        string start = $"{(expires ? ExpiringPrefix : "key")}-{arrived / KeyLifetime.Ticks - pump.Random.Next(2)}-";
+        string prefix = start + pump.Pick(["", "0", "1"]);
+        ReadOptions options = pump.Pick([
+            default,
+            default,
+            expires ? default : Looser,
+            new ReadOptions(OnlyIfCached: true),
+        ]);
+        var query = new ListQuery(prefix, After: null, ActiveKeys, Fields: ListFields.Values, Options: options);
+        Task<Reply<ListResult>> request = node?.Node!.ListAsync(query).AsTask() ?? gateway.ListAsync(query);
+        await Task.WhenAny(request, Task.Delay(ReadTimeout, clock));
+        if (!request.IsCompleted || (await request).Value is not { } page)
+        {
+            return;
+        }
+
+        ListingHits += page.ForwardReason == ForwardReason.None && node?.Node?.Role.IsInSyncMaster() != true ? 1 : 0;
+        TimeSpan bound = options.EffectiveBound(SimCluster.MaxStaleness);
+        foreach (
+            string key in Enumerable.Range(0, ActiveKeys).Select(i => start + i).Where(key => query.Covers(key, page))
+        )
+        {
+            LogPosition? shown = Array.Find(page.Keys, listed => listed.Key == key)?.Version;
+            history.Reads.Add(
+                new BoundedRead(
+                    key,
+                    node?.Name ?? gateway.Name,
+                    arrived,
+                    pump.Now,
+                    bound,
+                    shown,
+                    LogPosition.Zero,
+                    NewestDelete(key)
+                )
+            );
+        }
     }
 
     // Each key must satisfy the same rules as a single read.

@@ -107,6 +107,22 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         return [.. headers.Select(header => ExistsUnexpired(header, source) ? header : null)];
     }
 
+    /// <summary>Returns whether a pending batch may change one of some keys.</summary>
+    public static bool MayBePending(StoreState state, Predicate<string> isMeant)
+    {
+        int entries = 0;
+        foreach (Batch batch in state.Pending)
+        {
+            entries += batch.Entries.Length;
+            if (entries > MaxPendingEntries || batch.Entries.Any(entry => isMeant(entry.Key)))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     // If it is unknown whether the entry has expired, the result is false.
     private bool ExistsUnexpired(EntryHeader? header, ReadSource source)
     {
@@ -144,17 +160,7 @@ internal sealed class OwnDataLookup(NodeContext context, RoleManager roleManager
         }
 
         // The primary may have acknowledged a batch that is still pending here.
-        int entries = 0;
-        foreach (Batch batch in before.Pending)
-        {
-            entries += batch.Entries.Length;
-            if (entries > MaxPendingEntries || batch.Entries.Any(entry => entry.Key == key))
-            {
-                return false;
-            }
-        }
-
-        return true;
+        return !MayBePending(before, pending => pending == key);
     }
 
     private LookupResult ToResult(string key, Entry? entry, ReadSource source, StoreState before)

@@ -186,11 +186,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return null;
             }
 
-            // Otherwise the store would fail, and the node would restart again and again. The registry replaces a
-            // learner that stalls.
-            if (context.Store.RecentSpace == DiskSpace.Full)
+            if (await PauseIfFullAsync())
             {
-                await PauseForDiskAsync();
                 return null;
             }
 
@@ -259,7 +256,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
                 return false;
             }
 
-            if (!Accept(reply) || reply.Value is not { } page)
+            if (!Accept(reply) || reply.Value is not { } page || await PauseIfFullAsync())
             {
                 return false;
             }
@@ -308,8 +305,15 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         await context.Delay(LongPause);
     }
 
-    private async Task PauseForDiskAsync()
+    // Returns true after a wait for room. Otherwise the store would fail, and the node would restart again and again. The
+    // registry replaces a learner that stalls. A former master goes on, because its changes may be deletes.
+    private async ValueTask<bool> PauseIfFullAsync()
     {
+        if (!_isFullSync || context.Store.RecentSpace != DiskSpace.Full)
+        {
+            return false;
+        }
+
         if (_syncStarts.OnFailure(nameof(DiskSpace.Full)))
         {
             context.Log.NoRoomToSync();
@@ -319,6 +323,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         {
             await context.Delay(LongPause);
         }
+
+        return true;
     }
 
     // Asks the primary to stream new batches, which ReplicationHandler receives. Then waits until the primary ends the

@@ -28,6 +28,10 @@ public abstract record Command
     /// <summary>The approximate memory that an argument needs besides its content, in bytes.</summary>
     public const int ArgumentOverheadBytes = 32;
 
+    /// <summary>The name of the client's access token, for the history; null without a token.</summary>
+    [Id(0)]
+    public string? Writer { get; init; }
+
     /// <summary>
     /// The keys that the command names, with duplicates. Unless it is <see cref="CostClass.Light"/>, it can use further
     /// keys.

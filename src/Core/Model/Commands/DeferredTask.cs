@@ -29,6 +29,9 @@ public enum TaskKind : byte
 
     /// <summary>Puts back the elements of a pop that its client's node or gateway has not acknowledged.</summary>
     RequeuePop = 4,
+
+    /// <summary>Deletes the old records of a key's history. The id is the key, and the state its index.</summary>
+    TrimHistory = 5,
 }
 
 /// <summary>Does the next step of a deferred task now, if the task exists. The reply is empty.</summary>

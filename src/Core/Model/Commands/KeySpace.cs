@@ -29,6 +29,9 @@ public sealed class KeySpace
     /// </summary>
     internal const int MaxEventBytes = 8 << 20;
 
+    // The writer of a tombstone for an expired key. A token's name never begins like this.
+    private const string Expiry = "#expiry";
+
     private const int WorkBetweenClockReadings = 16 << 10;
 
     // Copying a value in memory costs about a sixteenth of reading or writing it.
@@ -48,6 +51,7 @@ public sealed class KeySpace
     private PrivateValues? _privateValues; // null until the first Overwrite
     private int _savepointCount;
     private int _commandNumber;
+    private string? _writer; // of the current command
     private int _idCount;
     private long _workAtClockReading;
     private long _readBytes; // by the current command
@@ -285,7 +289,7 @@ public sealed class KeySpace
         KeyState state = StateOf(key, needsValue: true);
         byte[] value = state.Value ?? [];
         _privateValues ??= new PrivateValues();
-        if (_privateValues.TryOverwrite(value, offset, bytes))
+        if (_changed.GetValueOrDefault(key).Writer == _writer && _privateValues.TryOverwrite(value, offset, bytes))
         {
             ChangedKeys?.Add(key);
             AddWrite(PrivateValues.ChangeOverheadBytes + bytes.Length);
@@ -488,8 +492,9 @@ public sealed class KeySpace
     }
 
     /// <summary>Begins the next command, which has limits of its own.</summary>
-    internal void BeginCommand(long maxValueBytes)
+    internal void BeginCommand(long maxValueBytes, string? writer = null)
     {
+        _writer = writer;
         MaxValueBytes = maxValueBytes;
         _commandNumber++;
         _readBytes = 0;
@@ -500,14 +505,14 @@ public sealed class KeySpace
     }
 
     /// <summary>
-    /// Calls <paramref name="take"/> with the final entry of each changed key, and forgets the changes. The callback
-    /// updates <see cref="Stored"/>.
+    /// Calls <paramref name="take"/> with the final entry and the last writer of each changed key, and forgets the
+    /// changes. The callback updates <see cref="Stored"/>.
     /// </summary>
-    internal void TakeChanges(Action<Entry> take)
+    internal void TakeChanges(Action<Entry, string?> take)
     {
         foreach (Change change in _changed.Values)
         {
-            take(change.Entry);
+            take(change.Entry, change.Writer);
         }
 
         _changed.Clear();
@@ -538,7 +543,7 @@ public sealed class KeySpace
         }
 
         // No rollback undoes this tombstone. A later primary with a slower clock would otherwise see the key as live.
-        _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1);
+        _changed[key] = new Change(TombstoneOf(key), CommandNumber: -1, Expiry);
         ExpiredKeys.Add(key);
         Notify(KeyEventMask.Expired, "expired", key);
         return StateOf(key);
@@ -585,7 +590,7 @@ public sealed class KeySpace
             _savepoints[_savepointCount - 1].PreviousChanges.TryAdd(entry.Key, wasChanged ? former : null);
         }
 
-        _changed[entry.Key] = new Change(entry, _commandNumber);
+        _changed[entry.Key] = new Change(entry, _commandNumber, _writer);
         if (wasChanged && former.Entry.Value is { } replaced && replaced != entry.Value)
         {
             _privateValues?.Share(replaced); // otherwise all replaced values would stay in memory
@@ -623,7 +628,7 @@ public sealed class KeySpace
         }
     }
 
-    private readonly record struct Change(Entry Entry, int CommandNumber);
+    private readonly record struct Change(Entry Entry, int CommandNumber, string? Writer);
 
     private readonly record struct Counters(
         int Writes,

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Core.Model.Configuration;
 
 /// <summary>A node's access to the <see cref="ClusterConfiguration"/>. Thread-safe.</summary>
@@ -38,4 +40,7 @@ public interface IClusterSettings
 
     /// <summary>The databases from which the primary evicts keys; never database 0. Needs a quota.</summary>
     IReadOnlyList<int> EvictableDatabases { get; }
+
+    /// <summary>The keys that have a history.</summary>
+    PrefixSet HistoryKeys { get; }
 }

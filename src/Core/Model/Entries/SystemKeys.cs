@@ -34,6 +34,12 @@ public static class SystemKeys
     /// <summary>The prefix of the system keys that hold scripts, and lists of them.</summary>
     public const string ScriptPrefix = "\0l";
 
+    /// <summary>The prefix of the records of a <see cref="HistoryIndex"/>. They count toward the quota.</summary>
+    public const string HistoryPrefix = "\0h";
+
+    /// <summary>The system key of the <see cref="Entries.HistoryCoverage"/>.</summary>
+    public const string HistoryCoverage = "\0i";
+
     private const string RecordPrefix = "\0r";
     private const string ShortRecordPrefix = "\0s";
     private const string PagePrefix = "\0p";
@@ -101,6 +107,9 @@ public static class SystemKeys
     /// <summary>Returns whether a key is that of a collection's page. Pages count toward the quota.</summary>
     public static bool IsPage(string key) => HasPrefix(key, PagePrefix);
 
+    /// <summary>Returns whether a key is that of a record of a history.</summary>
+    public static bool IsHistory(string key) => HasPrefix(key, HistoryPrefix);
+
     /// <summary>Returns the key of a <see cref="DeferredTask"/>.</summary>
     public static string OfTask(TaskKind kind, string id) => $"{TaskPrefix}{(int)kind}{id}";
 
@@ -109,18 +118,21 @@ public static class SystemKeys
 
     /// <summary>Returns the kind in the key of a task; <see cref="TaskKind.None"/> for any other key.</summary>
     public static TaskKind TaskKindOf(string key) =>
-        HasPrefix(key, TaskPrefix) ? (TaskKind)(key[TaskPrefix.Length] - '0') : TaskKind.None;
+        HasPrefix(key, TaskPrefix) && key.Length > TaskPrefix.Length
+            ? (TaskKind)(key[TaskPrefix.Length] - '0')
+            : TaskKind.None;
 
     /// <summary>
-    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks, scripts and the flags of
-    /// events. Each master purges idempotency records at its own time, so the digest cannot cover those.
+    /// Returns whether the digest of a store covers a key: all keys of users, pages, tasks, scripts, histories and the
+    /// flags of events. Each master purges idempotency records at its own time, so the digest cannot cover those.
     /// </summary>
     public static bool IsInDigest(string key) =>
         !IsSystem(key)
         || IsPage(key)
         || HasPrefix(key, TaskPrefix)
         || HasPrefix(key, ScriptPrefix)
-        || key == EventFlags;
+        || IsHistory(key)
+        || key is EventFlags or HistoryCoverage;
 
     /// <summary>Describes the kind of a system key if this version does not know it. Otherwise returns null.</summary>
     public static string? DescribeIfUnknown(string key)
@@ -136,9 +148,10 @@ public static class SystemKeys
             IsShortIdempotencyRecord(key)
             || IsIdempotencyRecord(key)
             || IsPage(key)
+            || IsHistory(key)
             || HasPrefix(key, ScriptPrefix)
             || HasPrefix(key, EvictionPrefix)
-            || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough or EventFlags;
+            || key is IdempotencyExpiredThrough or ShortIdempotencyExpiredThrough or EventFlags or HistoryCoverage;
         return isKnown ? null : $"a system key of kind '{key[1..Math.Min(2, key.Length)]}'";
     }
 
@@ -152,6 +165,11 @@ public static class SystemKeys
         {
             string[] parts = key[PagePrefix.Length..].Split('/', count: 2);
             return $"(page {parts[^1]} of the collection with tree={parts[0]})";
+        }
+
+        if (IsHistory(key) || TaskKindOf(key) == TaskKind.TrimHistory)
+        {
+            return $"(the history of {NameOf(IsHistory(key) ? key[HistoryPrefix.Length..] : TaskIdOf(key))})";
         }
 
         if (IsSystem(key))

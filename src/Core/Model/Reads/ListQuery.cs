@@ -9,13 +9,15 @@ namespace Diststore.Core.Model.Reads;
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
+/// <param name="Options">The options of a bounded listing that loosen its rules, or that concern the local cache.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,
     [property: Id(1)] string? After,
     [property: Id(2)] int Limit,
     [property: Id(3)] bool IsStrong = false,
-    [property: Id(4)] ListFields Fields = ListFields.Keys
+    [property: Id(4)] ListFields Fields = ListFields.Keys,
+    [property: Id(5)] ReadOptions Options = default
 )
 {
     /// <summary>The maximum number of keys in one page.</summary>
@@ -27,6 +29,12 @@ public sealed record ListQuery(
     /// <summary>Asks only for <see cref="ListResult.Totals"/>.</summary>
     public static ListQuery OfTotals { get; } =
         new(Prefix: "", After: null, Limit: 1, IsStrong: true, ListFields.Totals);
+
+    /// <summary>Returns whether a change of a key could change a page of this query.</summary>
+    public bool Covers(string key, ListResult page) =>
+        key.StartsWith(Prefix, StringComparison.Ordinal)
+        && (After is null || KeyOrder.Instance.Compare(key, After) > 0)
+        && (page.Next is null || KeyOrder.Instance.Compare(key, page.Next) <= 0);
 }
 
 /// <summary>The fields of a listing.</summary>
@@ -65,12 +73,17 @@ public sealed record ListedKey(
 /// <summary>A page of a listing.</summary>
 /// <param name="Keys">The keys, in order. The page may be empty although more keys follow.</param>
 /// <param name="Next">The last scanned key, if more may follow. Pass it as <see cref="ListQuery.After"/>.</param>
-/// <param name="Position">The primary's applied position when the page was read.</param>
+/// <param name="Position">A position at which the page was current.</param>
 /// <param name="Count">
 /// The number of keys that this page covers, if the query asked for <see cref="ListFields.Count"/>.
 /// </param>
 /// <param name="ValueBytes">The total size of the values of the counted keys, in bytes.</param>
 /// <param name="Totals">The totals, if the query asked for them.</param>
+/// <param name="Timeline">The timeline id of the position.</param>
+/// <param name="TimeToLive">A lower bound of the time until the first of its keys expires, if any does.</param>
+/// <param name="Age">The time since the page was last known to be current.</param>
+/// <param name="ForwardReason">The reason for which a bounded listing was forwarded, if it was.</param>
+/// <param name="IsStored">True if the fetched page was cached.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(
     [property: Id(0)] ListedKey[] Keys,
@@ -78,5 +91,10 @@ public sealed record ListResult(
     [property: Id(2)] LogPosition Position,
     [property: Id(3)] long Count = 0,
     [property: Id(4)] long ValueBytes = 0,
-    [property: Id(5)] KeyTotals? Totals = null
+    [property: Id(5)] KeyTotals? Totals = null,
+    [property: Id(6)] Guid Timeline = default,
+    [property: Id(7)] TimeSpan? TimeToLive = null,
+    [property: Id(8)] TimeSpan Age = default,
+    [property: Id(9)] ForwardReason ForwardReason = ForwardReason.None,
+    [property: Id(10)] bool IsStored = false
 );

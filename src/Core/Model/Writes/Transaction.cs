@@ -17,20 +17,22 @@ namespace Diststore.Core.Model.Writes;
 /// The limit in bytes for the total size of two kinds of values: those that the written keys have after the
 /// transaction, and those in conditions. So the existing value of a key in a <see cref="WriteKind.Touch"/> counts too.
 /// </param>
+/// <param name="Writer">The name of the client's access token, for the history; null without a token.</param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
     [property: Id(1)] KeyCondition[] Conditions,
     [property: Id(2)] bool IsSingleKey = false,
     [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
-    [property: Id(4)] long MaxBytes = long.MaxValue
+    [property: Id(4)] long MaxBytes = long.MaxValue,
+    [property: Id(5)] string? Writer = null
 ) : WriteRequest
 {
     /// <summary>The maximum number of operations.</summary>
-    public const int MaxOperations = 64;
+    public const int MaxOperations = 256;
 
-    /// <summary>The maximum number of conditions.</summary>
-    public const int MaxConditions = 64;
+    /// <summary>The maximum number of conditions. An idempotency record stores an index in one byte.</summary>
+    public const int MaxConditions = 256;
 
     /// <inheritdoc/>
     public override int SizeBytes => Operations.Sum(static operation => operation.SizeBytes) + Conditions.Sum(SizeOf);

@@ -124,14 +124,13 @@ internal static class UnackedPops
     }
 
     /// <summary>Deletes the next pops of a flush. Returns the position to go on after; empty at the end.</summary>
-    public static string Flush(KeySpace keys, string idPrefix, string keyPrefix, string after)
+    public static string Flush(KeySpace keys, string idPrefix, PrefixSet writable, string after)
     {
         long usedBefore = keys.UsedBytes;
         HeaderPage page = keys.Scan(KeyOf(idPrefix), after, MaxPopsPerFlushStep);
-        byte[] prefix = Encoding.UTF8.GetBytes(keyPrefix);
         foreach (EntryHeader pop in page.Headers)
         {
-            if (new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span.StartsWith(prefix))
+            if (writable.Contains(new PageReader(keys.ValueOf(pop.Key)!).Bytes().Span))
             {
                 keys.DeleteExisting(pop.Key);
             }

@@ -12,7 +12,7 @@ namespace Diststore.Redis.Commands.Keys;
 /// step is <paramref name="After"/> for the next one in UTF-8; empty at the end.
 /// </summary>
 /// <param name="IdPrefix">The prefix of the ids of the pops.</param>
-/// <param name="KeyPrefix">The prefix that the client's access token requires.</param>
+/// <param name="Writable">The keys that the client's access token may delete.</param>
 /// <param name="After">The pop after which the step begins.</param>
 /// <param name="DeletesKeys">
 /// True for a whole flush, which deletes all pops and all keys. Its reply is OK, or an error if they are too many.
@@ -21,7 +21,7 @@ namespace Diststore.Redis.Commands.Keys;
 [GenerateSerializer, Immutable, Alias("redis.flushpops")]
 internal sealed record FlushStep(
     [property: Id(0)] string IdPrefix,
-    [property: Id(1)] string KeyPrefix,
+    [property: Id(1)] PrefixSet Writable,
     [property: Id(2)] string After,
     [property: Id(3)] bool DeletesKeys = false,
     [property: Id(4)] int? Database = null
@@ -34,10 +34,10 @@ internal sealed record FlushStep(
 
     public override bool WritesOtherKeys => DeletesKeys;
 
-    /// <summary>The prefix of the stored keys to delete; null if the client may use none of the database.</summary>
-    public string? StoredPrefix => new KeyScope(Database ?? 0, KeyPrefix).PrefixesOf("*"u8).SingleOrDefault();
+    /// <summary>The prefixes of the stored keys to delete.</summary>
+    public string[] StoredPrefixes => Writable.Below(Databases.PrefixOf(Database ?? 0));
 
-    /// <summary>Returns whether the flush deletes a key below <see cref="StoredPrefix"/>.</summary>
+    /// <summary>Returns whether the flush deletes a key below <see cref="StoredPrefixes"/>.</summary>
     public bool Includes(string key) =>
         Database == 0 ? Databases.FromStored(database: 0, key) is not null : !SystemKeys.IsSystem(key);
 
@@ -45,7 +45,7 @@ internal sealed record FlushStep(
     {
         if (!DeletesKeys)
         {
-            reply.Raw(Encoding.UTF8.GetBytes(UnackedPops.Flush(keys, IdPrefix, KeyPrefix, After)));
+            reply.Raw(Encoding.UTF8.GetBytes(UnackedPops.Flush(keys, IdPrefix, Writable, After)));
             return;
         }
 
@@ -71,11 +71,17 @@ internal sealed record FlushStep(
         string? after = After;
         do
         {
-            after = UnackedPops.Flush(keys, IdPrefix, KeyPrefix, after);
+            after = UnackedPops.Flush(keys, IdPrefix, Writable, after);
         } while (after.Length > 0);
 
-        // Expired keys get their tombstones too. Otherwise DBSIZE would still count them.
-        while (after is not null && StoredPrefix is { } prefix)
+        Array.ForEach(StoredPrefixes, prefix => DeleteBelow(prefix, keys));
+    }
+
+    // Expired keys get their tombstones too. Otherwise DBSIZE would still count them.
+    private void DeleteBelow(string prefix, KeySpace keys)
+    {
+        string? after = "";
+        while (after is not null)
         {
             HeaderPage page = keys.Scan(prefix, after, HeaderScan.MaxRows, includesExpired: true);
             foreach (EntryHeader header in page.Headers.Where(header => Includes(header.Key)))

@@ -159,7 +159,7 @@ internal sealed class SortCommand(CommandContext context)
         }
 
         Require(
-            key.StartsWith(scope.AllowedPrefix, StringComparison.Ordinal),
+            scope.Rights.Readable.Contains(key),
             "NOPERM a pattern names a key without the prefix of this access token"
         );
         ValueKind kind = context.KindOf(key);

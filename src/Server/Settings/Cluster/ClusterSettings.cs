@@ -1,5 +1,6 @@
 using System.Globalization;
 using Diststore.Core.Model.Configuration;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Stores;
 using Diststore.Server.Settings.Sections;
 using Microsoft.Extensions.Configuration;
@@ -12,6 +13,7 @@ public sealed class ClusterSettings : IClusterSettings
     private readonly MastersOptions _masters = new();
     private readonly DataOptions _data = new();
     private readonly RedisOptions _redis = new();
+    private readonly HistoryOptions _history = new();
 
     /// <summary>Parses settings by the rules of a settings file. The others get their defaults.</summary>
     /// <exception cref="ConfigurationException">A value is invalid.</exception>
@@ -23,9 +25,15 @@ public sealed class ClusterSettings : IClusterSettings
             ["Masters"] = _masters,
             ["Data"] = _data,
             ["Redis"] = _redis,
+            ["History"] = _history,
         };
         SettingsBinder.Bind(new ConfigurationBuilder().AddInMemoryCollection(named).Build(), sections);
         EvictableDatabases = [.. _redis.EvictableDatabases.Select(ParseDatabase).Distinct().Order()];
+        ConfigurationException.ThrowIf(
+            _history.Prefixes.Exists(static prefix => prefix is "" or [.., '*'] || prefix.Any(char.IsControl)),
+            "Diststore:History:Prefixes takes prefixes such as config/, without * and control characters."
+        );
+        HistoryKeys = new PrefixSet(_history.Prefixes);
         Values = new OrderedDictionary<string, string>
         {
             ["Masters:MinInSync"] = $"{MinInSync}",
@@ -36,6 +44,7 @@ public sealed class ClusterSettings : IClusterSettings
             ["Redis:EvictableDatabases"] = string.Join(',', EvictableDatabases),
             ["Redis:AllowFlush"] = AllowsFlush ? "true" : "false",
             ["Redis:Scripts"] = AllowsScripts ? "true" : "false",
+            ["History:Prefixes"] = string.Join(',', HistoryKeys.Prefixes),
         };
     }
 
@@ -62,6 +71,9 @@ public sealed class ClusterSettings : IClusterSettings
 
     /// <inheritdoc/>
     public IReadOnlyList<int> EvictableDatabases { get; }
+
+    /// <inheritdoc/>
+    public PrefixSet HistoryKeys { get; }
 
     /// <inheritdoc cref="RedisOptions.AllowFlush"/>
     public bool AllowsFlush => _redis.AllowFlush;

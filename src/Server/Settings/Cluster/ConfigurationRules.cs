@@ -10,6 +10,7 @@ namespace Diststore.Server.Settings.Cluster;
 public static partial class ConfigurationRules
 {
     private const int MaxNameLength = 64;
+    private const int MaxRules = 16;
 
     // A script that hashes an unset variable by mistake writes this hash.
     private static readonly string EmptyTokenHash = Convert.ToHexStringLower(SHA256.HashData([]));
@@ -135,10 +136,10 @@ public static partial class ConfigurationRules
         );
         ConfigurationException.ThrowIf(token.Hash == EmptyTokenHash, "This is the SHA-256 of an empty token.");
         ConfigurationException.ThrowIf(
-            token.Prefix is not null
-                && (token.Prefix.Length == 0 || token.Role is not (TokenRole.Read or TokenRole.Write)),
+            token.Rules.Any(static rule => rule.Prefix is "" || rule.Role is not (TokenRole.Read or TokenRole.Write)),
             "A prefix must not be empty, and is only for the roles read and write."
         );
+        ConfigurationException.ThrowIf(token.Rules.Length > MaxRules, $"A token has at most {MaxRules} rules.");
     }
 
     internal static void CheckId(string id) =>
@@ -166,7 +167,7 @@ public static partial class ConfigurationRules
         return [.. unknown, .. former.Revoked, .. removed.Except(change.Kept)];
     }
 
-    // A file can change the name, the role and the prefix of a token that a file has added.
+    // A file can change the name, the role and the rules of a token that a file has added.
     private static IEnumerable<AccessToken> TokensAfter(ClusterConfiguration former, ConfigurationChange change)
     {
         return former.Tokens.Select(Update).UnionBy(change.Tokens, static token => token.Hash);

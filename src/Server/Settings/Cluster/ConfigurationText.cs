@@ -6,8 +6,8 @@ using Diststore.Server.Formats;
 namespace Diststore.Server.Settings.Cluster;
 
 /// <summary>
-/// The file of <c>diststore config apply</c>. Its lines are <c>SETTING=VALUE</c>, <c>NAME ROLE SHA256 [PREFIX]</c> for
-/// a token, and <c>revoked ID</c>. Comments begin with #. <c>Security:TokensFile</c> has the same format.
+/// The file of <c>diststore config apply</c>. Its lines are <c>SETTING=VALUE</c>, <c>revoked ID</c>, and for a token
+/// <c>NAME ROLE SHA256 [PREFIX [ROLE PREFIX]...]</c>. Comments begin with #. <c>Security:TokensFile</c> is the same.
 /// </summary>
 public static class ConfigurationText
 {
@@ -53,7 +53,7 @@ public static class ConfigurationText
                 ConfigurationRules.CheckId(id);
                 revoked.Add(id);
             }
-            else if (fields.Length is 3 or 4 && RoleNames.Parse(fields[1]) is { } role)
+            else if (fields.Length >= 3 && RoleNames.Parse(fields[1]) is { } role)
             {
                 AccessToken token = ParseToken(fields, role);
                 ConfigurationException.ThrowIf(tokens.Exists(other => other.Hash == token.Hash), "It repeats a token.");
@@ -85,8 +85,13 @@ public static class ConfigurationText
 
         foreach (AccessToken token in configuration.Tokens)
         {
-            string prefix = token.Prefix is null ? "" : $" {AuditLog.Encode(token.Prefix)}";
-            text.Append($"{token.Name} {RoleNames.Of(token.Role)} {token.Hash}{prefix}\n");
+            string[] rules =
+            [
+                .. token.Rules.SelectMany(static rule =>
+                    (string[])[RoleNames.Of(rule.Role), AuditLog.Encode(rule.Prefix)]
+                ),
+            ];
+            text.AppendJoin(' ', [token.Name, RoleNames.Of(token.Role), token.Hash, .. rules.Skip(1)]).Append('\n');
         }
 
         foreach (string id in configuration.Revoked)
@@ -99,17 +104,28 @@ public static class ConfigurationText
 
     private static AccessToken ParseToken(string[] fields, TokenRole role)
     {
-        string? prefix = null;
-        if (fields is [_, _, _, var encoded])
+        var token = new AccessToken(fields[0], role, fields[2].ToLowerInvariant(), IsFromFile: true);
+        if (fields.Length > 3)
         {
-            bool isValid =
-                HeaderText.IsVisibleAscii(encoded)
-                && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _);
-            ConfigurationException.ThrowIf(!isValid, "The prefix must be percent-encoded.");
+            token = token.With(fields[3..].Prepend(fields[1]).Chunk(2).Select(ParseRule));
         }
 
-        var token = new AccessToken(fields[0], role, fields[2].ToLowerInvariant(), prefix, IsFromFile: true);
         ConfigurationRules.Check(token);
         return token;
+    }
+
+    private static TokenRule ParseRule(string[] fields)
+    {
+        if (fields is not [var name, var encoded] || RoleNames.Parse(name) is not { } role)
+        {
+            throw new ConfigurationException("After the prefix, only pairs of read|write and a prefix may follow.");
+        }
+
+        string? prefix = null;
+        bool isValid =
+            HeaderText.IsVisibleAscii(encoded)
+            && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _);
+        ConfigurationException.ThrowIf(!isValid, "The prefix must be percent-encoded.");
+        return new TokenRule(role, prefix!);
     }
 }

@@ -16,7 +16,7 @@ public sealed class CacheAdmissionTests
 
     public CacheAdmissionTests()
     {
-        _admission = new CacheAdmission(_cache);
+        _admission = new CacheAdmission(_cache, new PageTable(maxBytes: 0, TimeProvider.System));
         _admission.Advance(
             new InvalidationPage(
                 Timeline,
@@ -100,7 +100,7 @@ public sealed class CacheAdmissionTests
     [Fact]
     public void Nothing_is_kept_before_the_first_response()
     {
-        var none = new CacheAdmission(_cache);
+        var none = new CacheAdmission(_cache, new PageTable(maxBytes: 0, TimeProvider.System));
         Assert.False(none.TryAdd(Value(3, 50), Guid.Empty, new LogPosition(3, 100), timeToLive: null));
         Assert.False(none.TryAdd(Value(3, 50), Timeline, new LogPosition(3, 100), timeToLive: null));
     }

@@ -102,18 +102,20 @@ public sealed class CrowdTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Listings_beyond_the_limit_are_rejected_at_once_without_a_retry()
+    public async Task Listings_beyond_the_limit_and_its_queue_are_rejected_at_once_without_a_retry()
     {
-        var query = new ListQuery("", null, 10);
+        var query = new ListQuery("", null, 10, IsStrong: true);
         _store.CloseGate();
         Task<Reply<ListResult>>[] asked =
         [
-            .. Enumerable.Range(0, PrimaryListings.MaxPages).Select(_ => _node.Calls.Primary.ListAsync(query)),
+            .. Enumerable
+                .Range(0, StoreListings.MaxPages + StoreListings.MaxWaiting)
+                .Select(_ => _node.Calls.Primary.ListAsync(query)),
         ];
-        await _store.UntilAtGateAsync(PrimaryListings.MaxPages, Deadline);
+        await _store.UntilAtGateAsync(StoreListings.MaxPages, Deadline);
         Reply<ListResult> refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);
         Assert.Equal((null, RefusalCode.Busy), (refused.Value, refused.Refusal?.Code));
-        Assert.Equal(PrimaryListings.MaxPages, _store.AtGate);
+        Assert.Equal(StoreListings.MaxPages, _store.AtGate);
 
         _store.Gate!.SetResult();
         Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static page =>

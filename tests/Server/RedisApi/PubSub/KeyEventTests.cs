@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Writes;
 using Diststore.RedisApi.PubSub;
@@ -232,12 +233,8 @@ public sealed class KeyEventTests
         List<bool> closed = [];
         foreach (bool getsEvents in (bool[])[false, true])
         {
-            var mailbox = new Mailbox(
-                id: 0,
-                allowedPrefix: "",
-                group: default!,
-                disconnect: null!,
-                forceDisconnect: () => closed.Add(getsEvents)
+            var mailbox = new Mailbox(id: 0, PrefixSet.All, group: default!, disconnect: null!, forceDisconnect: () =>
+                closed.Add(getsEvents)
             )
             {
                 GetsEvents = getsEvents,

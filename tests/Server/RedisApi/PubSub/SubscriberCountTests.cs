@@ -1,6 +1,7 @@
 using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Commands;
+using Diststore.Core.Model.Configuration;
 using Diststore.Tests.Common;
 using Diststore.Tests.Common.Redis;
 
@@ -70,7 +71,8 @@ public sealed class SubscriberCountTests
         await using RedisTestServer server = await RedisTestServer.StartAsync(nodeTime: _nodeTime);
         using Wire subscriber = await server.ConnectAsync();
         await subscriber.SendAsync("SUBSCRIBE own/c", "SUBSCRIBE other", "PSUBSCRIBE own/*", "PSUBSCRIBE o*");
-        Command[] pipeline = [TestCommands.Parse(text) with { Scope = new(Database: 0, prefix) }];
+        KeyRights rights = KeyRights.Of([new TokenRule(TokenRole.Write, prefix)]);
+        Command[] pipeline = [TestCommands.Parse(text) with { Scope = new(Database: 0, rights) }];
 
         Reply<PipelineResult[]> answer = await server.Node.QueryAsync(new CommandRequest([pipeline]));
 

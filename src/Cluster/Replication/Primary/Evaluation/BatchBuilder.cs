@@ -26,6 +26,14 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
     // both.
     private readonly Dictionary<string, int> _referenceChanges = [];
 
+    /// <summary>The keys that have a history.</summary>
+    public PrefixSet HistoryKeys { get; init; }
+
+    /// <summary>The changes of those keys, in order, for the <see cref="HistoryRecorder"/>.</summary>
+    public List<Replacement> Replacements { get; } = [];
+
+    public bool IsEmpty => _entries.Count == 0;
+
     /// <summary>The position of the batch's last entry so far, or the end of the log.</summary>
     public LogPosition LastPosition => _entries.Count > 0 ? _entries[^1].Version : logEnd;
 
@@ -43,7 +51,7 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             }
         }
 
-        return _entries.Count == 0 ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now, CollectMessages());
+        return IsEmpty ? null : new Batch(logEnd, _entries.DrainToImmutable(), keys.Now, CollectMessages());
     }
 
     /// <summary>Evaluates a transaction or a group of them, and adds their entries to the batch.</summary>
@@ -113,6 +121,9 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
 
     /// <summary>Adds the changes of the key space to the batch.</summary>
     public void AssignVersions() => keys.TakeChanges(Add);
+
+    public void AddSystemKey(string key, byte[] value, DateTimeOffset? dueAt = null) =>
+        Add(new Entry(key, value, Format: default, Version: default, dueAt), writer: null);
 
     private Message[] CollectMessages()
     {
@@ -204,14 +215,17 @@ internal sealed class BatchBuilder(KeySpace keys, LogPosition logEnd, StoreUsage
             : null;
     }
 
-    private void AddSystemKey(string key, byte[] value, DateTimeOffset? dueAt = null) =>
-        Add(new Entry(key, value, Format: default, Version: default, dueAt));
-
-    private void Add(Entry change)
+    private void Add(Entry change, string? writer)
     {
         Entry entry = change with { Version = new LogPosition(keys.FirstPosition.Epoch, LastPosition.Sequence + 1) };
         _entries.Add(entry);
-        CountReference(keys.Stored.GetValueOrDefault(entry.Key).Live?.Format.Tree, change: -1);
+        KeyState former = keys.Stored.GetValueOrDefault(entry.Key);
+        if (HistoryKeys.Contains(entry.Key) && !SystemKeys.IsSystem(entry.Key))
+        {
+            Replacements.Add(new Replacement(entry, former, writer));
+        }
+
+        CountReference(former.Live?.Format.Tree, change: -1);
         CountReference(entry.Format.Tree, change: 1);
         keys.Stored[entry.Key] = KeyState.Of(entry);
     }

@@ -24,6 +24,8 @@ internal sealed class BatchEvaluator(
     // Short-lived records have a separate limit, NodeSettings.ShortIdempotencyMaxBytes.
     private const long MaxIdempotencyRecords = 1_000_000;
 
+    private readonly HistoryRecorder _history = new(context);
+
     /// <summary>The cluster's flags for keyspace events, as of the last applied batch.</summary>
     public KeyEventMask EventFlags { get; private set; }
 
@@ -146,7 +148,7 @@ internal sealed class BatchEvaluator(
             Limits = isLarge ? context.Settings.LargeLimits! : CommandLimits.Normal,
             AreLongRepliesLarge = !isLarge && context.Settings.LargeLimits is not null,
         };
-        var builder = new BatchBuilder(keys, logEnd, usage);
+        var builder = new BatchBuilder(keys, logEnd, usage) { HistoryKeys = context.ClusterSettings.HistoryKeys };
 
         // All writes of a batch are concurrent, so the commands may come last.
         foreach (WaitingWrite write in fitting.Where(static write => write.Request is not CommandRequest))
@@ -170,6 +172,7 @@ internal sealed class BatchEvaluator(
             builder.Evaluate(commands, new PipelineEvaluator(keys, context, hasTimeLimit: false));
         }
 
+        await _history.RecordAsync(builder, keys);
         return new EvaluatedBatch(
             view,
             logEnd,

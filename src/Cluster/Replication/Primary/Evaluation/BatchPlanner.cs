@@ -49,6 +49,13 @@ internal static class BatchPlanner
         int fitting = CountFitting(writes, states, now);
         IEnumerable<string> keysWithNeededValues = KeysWithNeededValues(writes[..fitting], states);
         string[] keysToLoad = [.. keysWithNeededValues.Where(key => states[key].Live is not null).Distinct()];
+        await LoadAsync(store, keysToLoad, states);
+        return (states, fitting);
+    }
+
+    /// <summary>Sets the states of those keys that the store has, with their values.</summary>
+    public static async ValueTask LoadAsync(IStore store, string[] keysToLoad, Dictionary<string, KeyState> states)
+    {
         int loadedCount = 0;
         while (loadedCount < keysToLoad.Length)
         {
@@ -62,8 +69,6 @@ internal static class BatchPlanner
                 states[entry.Key] = KeyState.Of(entry);
             }
         }
-
-        return (states, fitting);
     }
 
     /// <summary>

@@ -183,7 +183,7 @@ internal sealed class PipelineEvaluator(
     private CommandResult Execute(Command command, long maxValueBytes)
     {
         int messageIndex = keys.Messages.Count;
-        keys.BeginCommand(maxValueBytes);
+        keys.BeginCommand(maxValueBytes, command.Writer);
         bool hasOtherKeys = command.WritesOtherKeys;
         keys.ChangedKeys = hasOtherKeys || _reporter is not null ? [] : null;
         keys.QueriedKeys = hasOtherKeys && _reporter is not null ? [] : null;

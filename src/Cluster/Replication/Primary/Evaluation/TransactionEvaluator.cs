@@ -72,7 +72,8 @@ internal sealed class TransactionEvaluator(BatchBuilder batch, KeySpace keys, bo
 
     private WriteEvaluation Perform(Transaction request)
     {
-        keys.BeginCommand(maxValueBytes: int.MaxValue); // FindRefusal has checked the size
+        // FindRefusal has checked the size.
+        keys.BeginCommand(maxValueBytes: int.MaxValue, isEviction ? HistoryRecorder.Eviction : request.Writer);
         LogPosition before = batch.LastPosition;
         OperationResult[] results = Array.ConvertAll(request.Operations, Perform);
         bool wrote = batch.LastPosition != before;

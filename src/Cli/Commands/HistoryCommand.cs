@@ -1,0 +1,119 @@
+using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Client;
+
+namespace Diststore.Cli.Commands;
+
+/// <summary>Shows or forgets the history of a key, or of all keys with a prefix.</summary>
+internal sealed class HistoryCommand : ClusterCommand
+{
+    private readonly HistoryOptions _keys = new();
+    private readonly Option<bool> _forget = new("--forget")
+    {
+        Description = "Delete the history instead, such as that of a secret. Needs an admin token.",
+    };
+
+    public HistoryCommand(SharedOptions shared)
+        : base(
+            "history",
+            "Show the changes of keys, the newest first: the time, the token, the new version and the former value.",
+            shared,
+            "diststore history flags/checkout",
+            "diststore history --prefix config/shop/",
+            "diststore history config/shop/Password --forget"
+        )
+    {
+        AddParameters(_keys.Key, _keys.Prefix, _forget);
+    }
+
+    /// <inheritdoc/>
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
+    {
+        HistoryResponse history = await _keys.ReadAsync(client, parsed, cancellationToken);
+        (string Key, RecordBody Record)[] records =
+        [
+            .. history
+                .Keys.SelectMany(static key => key.Records.Select(record => (key.Key, Record: record)))
+                .OrderByDescending(static item => EntryVersion.Parse(item.Record.Version).Position),
+        ];
+        if (parsed.GetValue(_forget))
+        {
+            foreach (string key in records.Select(static item => item.Key).Distinct())
+            {
+                await client.Histories.ForgetAsync(key, cancellationToken);
+            }
+
+            return await PrintAsync(
+                parsed,
+                new DeleteOutput(records.Length),
+                $"{records.Length}",
+                $"{records.Length:N0} records forgotten"
+            );
+        }
+
+        if (records is [])
+        {
+            Terminal.Report(history.CompleteSince is null ? HistoryOptions.NotCovered : "no change is recorded");
+            return ExitCode.Negative;
+        }
+
+        int width = records.Max(static item => item.Record.Token?.Length ?? 0);
+        if (OutputOf(parsed) == OutputKind.Table)
+        {
+            await Terminal.Text.WriteLineAsync(Row("TIME", "TOKEN", "VERSION", "CHANGE", "KEY", "FORMER VALUE"));
+        }
+
+        foreach ((string key, RecordBody record) in records)
+        {
+            string[] fields =
+            [
+                EntryJson.Timestamp(record.Time),
+                record.Token ?? "-",
+                record.Version,
+                record.Deleted ? "delete" : "put",
+                EscapedText.Of(key),
+            ];
+            string line = OutputOf(parsed) switch
+            {
+                OutputKind.Json => ToJson(key, record),
+                OutputKind.Plain => string.Join('\t', [.. fields, Show(record.Former, int.MaxValue)]),
+                _ => Row([.. fields, Show(record.Former, EscapedText.ShownCharacters)]),
+            };
+            await Terminal.Text.WriteLineAsync(line);
+        }
+
+        return ExitCode.Success;
+
+        string Row(params string[] cells) =>
+            $"{cells[0], -24}  {cells[1].PadRight(width), -5}  {cells[2], -12}  {cells[3], -6}  {cells[4]}  {cells[5]}";
+    }
+
+    private static string ToJson(string key, RecordBody record) =>
+        EntryJson.Line(json =>
+        {
+            json.WriteString("key", key);
+            json.WriteString("time", EntryJson.Timestamp(record.Time));
+            json.WriteString("token", record.Token);
+            json.WriteString("version", record.Version);
+            json.WriteString("kind", record.Deleted ? "delete" : "put");
+            if (record.Former is { } former)
+            {
+                Change put = (former with { Key = key }).ToPut(node: null);
+                json.WriteStartObject("former");
+                EntryJson.Write(json, put.Info!, put.Entry);
+                json.WriteEndObject();
+            }
+        });
+
+    private static string Show(EntryBody? former, int maxCharacters) =>
+        former switch
+        {
+            null => "(absent)",
+            { Value: { } value } => EscapedText.Of(value, maxCharacters),
+            _ => $"({former.Size} bytes, not kept)",
+        };
+}

@@ -1,0 +1,111 @@
+using System.Globalization;
+using System.Text;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
+using Diststore.Client;
+
+namespace Diststore.Cli.Configuring;
+
+/// <summary>
+/// Finds the former states of keys in their histories. A state is null for an absent key. The methods never guess, but
+/// throw a <see cref="CommandFailedException"/>.
+/// </summary>
+/// <param name="history">The histories.</param>
+/// <param name="current">The entries that exist.</param>
+internal sealed class PastStates(HistoryResponse history, Dictionary<string, DiststoreEntry> current)
+{
+    private const int MaxKeyBytes = 8000; // a longer key has no history
+    private const int MaxKeysNamed = 20;
+
+    /// <summary>Returns the states at a time, of the keys that have changed since.</summary>
+    public Dictionary<string, FileEntry?> AtTime(string text)
+    {
+        DateTimeOffset time = ParseTime(text);
+        DateTimeOffset since = history.CompleteSince ?? throw Refusal(HistoryOptions.NotCovered);
+        if (since > time)
+        {
+            throw Refusal($"the history of these keys reaches back only to {EntryJson.Timestamp(since)}");
+        }
+
+        Dictionary<string, FileEntry?> states = [];
+        List<string> unknown = [.. current.Keys.Where(static key => Encoding.UTF8.GetByteCount(key) > MaxKeyBytes)];
+        foreach (KeyHistoryBody key in history.Keys)
+        {
+            RecordBody? next = key.Records.LastOrDefault(record => record.Time > time);
+            if (key.CompleteSince > time || (next?.Former is { Value: null } former && !HasExpired(former)))
+            {
+                unknown.Add(key.Key);
+            }
+            else if (next is not null)
+            {
+                states[key.Key] = StateOf(key.Key, next.Former);
+            }
+        }
+
+        string names = string.Join(", ", unknown.Take(MaxKeysNamed).Select(EscapedText.Of));
+        return unknown is []
+            ? states
+            : throw Refusal($"the history does not have that state of {unknown.Count} keys: {names}");
+    }
+
+    /// <summary>Returns the state of a key at a version, or before its last change.</summary>
+    public Dictionary<string, FileEntry?> AtVersion(string key, string? version)
+    {
+        if (version is not null && version == current.GetValueOrDefault(key)?.Version?.ToString())
+        {
+            return [];
+        }
+
+        // The newest record comes first. Changes without a record may have followed the older ones.
+        KeyHistoryBody? own = history.Keys.SingleOrDefault();
+        RecordBody[] records = own?.Records ?? [];
+        int complete = history.CompleteSince is null ? 0 : records.Count(record => record.Time >= own!.CompleteSince);
+        int index = Array.FindIndex(records, 0, complete, record => version is null || record.Version == version);
+        if (index == 0 && version is not null)
+        {
+            return []; // later writes have changed at most the expiry
+        }
+
+        RecordBody? next = version is null
+            ? records.ElementAtOrDefault(index)
+            : Array.Find(records, record => record.Former?.Version == version) ?? records.ElementAtOrDefault(index - 1);
+        string? problem = next switch
+        {
+            null when history.CompleteSince is null => HistoryOptions.NotCovered,
+            null => $"the history does not have {(version is null ? "the last change" : "this version")} of the key",
+            { Former: { } former } when HasExpired(former) => "that value has expired; 'diststore history' shows it",
+            { Former.Value: null } => "that value was not kept, because it was too long or the store was full",
+            _ => null,
+        };
+        return problem is null ? new() { [key] = StateOf(key, next!.Former) } : throw Refusal(problem);
+    }
+
+    private static CommandFailedException Refusal(string reason) =>
+        new(ExitCode.Negative, $"nothing was changed: {reason}");
+
+    private bool HasExpired(EntryBody former) => former.ExpiresAt <= history.Now;
+
+    private FileEntry? StateOf(string key, EntryBody? former) =>
+        former is null || HasExpired(former) ? null : new(key, former.Value!, former.ContentType, former.ExpiresAt);
+
+    // A duration counts from the cluster's time, because this machine's clock may be wrong.
+    private DateTimeOffset ParseTime(string text)
+    {
+        if (!text.Contains(':') && !text.Contains('-'))
+        {
+            return history.Now - Durations.Parse(text);
+        }
+
+        bool isValid = DateTime.TryParse(
+            text,
+            CultureInfo.InvariantCulture,
+            DateTimeStyles.RoundtripKind,
+            out DateTime time
+        );
+        return isValid && time.Kind != DateTimeKind.Unspecified && time <= history.Now
+            ? time
+            : throw new UsageException(
+                $"'{text}' is not a past time with its zone, such as {EntryJson.Timestamp(history.Now)}"
+            );
+    }
+}
