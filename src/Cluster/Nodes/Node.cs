@@ -236,6 +236,9 @@ public sealed class Node : IDiststore, IMessageBus, IRedisLocator
     /// <inheritdoc cref="ClusterObserver.LastReplies"/>
     public IReadOnlyList<PingReply> LastReplies => _observer.LastReplies;
 
+    /// <inheritdoc cref="ClusterObserver.MissingSince"/>
+    public DateTimeOffset? MissingSince(string master) => _observer.MissingSince(master);
+
     /// <inheritdoc cref="NodeContext.UtcNow"/>
     internal DateTimeOffset UtcNow => _context.UtcNow;
 

@@ -1,3 +1,4 @@
+using Diststore.Cluster.Nodes;
 using Diststore.Core.Model.Monitoring;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -11,6 +12,7 @@ namespace Diststore.Grains.Events;
 internal sealed partial class MembershipEvents(
     IClusterMembershipService membership,
     ILocalSiloDetails local,
+    Node self,
     EventRecorder events,
     ILogger<MembershipEvents> logger
 ) : BackgroundService
@@ -55,7 +57,7 @@ internal sealed partial class MembershipEvents(
                 break;
             case (SiloStatus.Active or SiloStatus.Stopping, SiloStatus.Dead):
                 LogLost(member.Name, silo);
-                events.Lost(member.Name, silo);
+                events.Lost(member.Name, silo, self.MissingSince(member.Name));
                 break;
             default:
                 break;

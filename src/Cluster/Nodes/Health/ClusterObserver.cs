@@ -38,7 +38,10 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private long _primaryRepliedAt; // a timestamp; volatile
 
     // The missing masters at the last update, by store id.
-    private FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<Guid, MissingMaster>.Empty;
+    private volatile FrozenDictionary<Guid, MissingMaster> _missingMasters = FrozenDictionary<
+        Guid,
+        MissingMaster
+    >.Empty;
     private RegistryState _registryState;
     private bool _registryHasNoView; // the registry replied that it has no view
     private string? _awaitedMaster; // the master that must reply before the registry restores a lost view
@@ -117,6 +120,10 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     /// </summary>
     public TimeSpan PrimarySilence =>
         _wasPrimarySilent ? context.TimeSince(Volatile.Read(ref _primaryRepliedAt)) : TimeSpan.Zero;
+
+    /// <summary>Returns since when a master has not replied; null if it is not missing. Thread-safe.</summary>
+    public DateTimeOffset? MissingSince(string master) =>
+        _missingMasters.Values.FirstOrDefault(missing => missing.Name == master)?.Since;
 
     /// <summary>Runs until the node stops.</summary>
     /// <param name="ping">Pings a node, including this one. Returns <see langword="null"/> without a reply.</param>

@@ -24,9 +24,12 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
     /// <summary>The node that the event is about; <see langword="null"/> for the recording node.</summary>
     public string? Node { get; init; }
 
+    /// <summary>When it happened; <see langword="null"/> for the time of the record.</summary>
+    public DateTimeOffset? Time { get; init; }
+
     /// <summary>Returns the finished event. <paramref name="recorder"/> is the name of the recording node.</summary>
     public ClusterEvent ToEvent(string id, DateTimeOffset time, string recorder) =>
-        new(id, time, Node ?? recorder, Kind, Level, Truncate(Text), Detail is null ? null : Truncate(Detail));
+        new(id, Time ?? time, Node ?? recorder, Kind, Level, Truncate(Text), Detail is null ? null : Truncate(Detail));
 
     /// <summary>Checks events from another node.</summary>
     /// <exception cref="ArgumentException">There are too many events, or a text is too long.</exception>

@@ -49,13 +49,14 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     /// <summary>
     /// Records that a node was declared dead. The event has the same id as that of <see cref="Left"/>, so the end of an
-    /// incarnation is listed once.
+    /// incarnation is listed once. <paramref name="silentSince"/> dates the event, if it is known. Without a majority of
+    /// the voters, the declaration can come hours later.
     /// </summary>
-    public void Lost(string member, string silo) =>
+    public void Lost(string member, string silo, DateTimeOffset? silentSince = null) =>
         RecordSeenByAll(
             $"ended-{silo}",
             member,
-            new("lost", EventLevel.Bad, $"{member} is lost", "it stopped answering")
+            new("lost", EventLevel.Bad, $"{member} is lost", "it stopped answering") { Time = silentSince }
         );
 
     /// <summary>
