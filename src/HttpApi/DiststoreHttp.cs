@@ -3,6 +3,7 @@ using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Monitoring;
 using Diststore.HttpApi.Authorization;
+using Diststore.HttpApi.Dashboard;
 using Diststore.HttpApi.Endpoints;
 using Diststore.HttpApi.Middleware;
 using Diststore.HttpApi.Requests;
@@ -162,8 +163,8 @@ public static class DiststoreHttp
 
     /// <summary>
     /// Adds a stand-in for the API, which answers while the node's real host is not running. <c>/health/live</c>
-    /// returns 200. All other requests get 503 with the <paramref name="reason"/> for the outage, which is called from
-    /// any thread.
+    /// returns 200, and browsers get the dashboard. All other requests get 503 with the <paramref name="reason"/> for
+    /// the outage, which is called from any thread.
     /// </summary>
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
@@ -175,10 +176,16 @@ public static class DiststoreHttp
         app.MapHealthChecks("/health/live", HealthRoutes.Liveness)
             .WithMetadata(new HttpMethodMetadata(Routes.GetOrHead))
             .AllowAnonymous();
+        app.MapMethods("/ui/{**key}", Routes.GetOrHead, DashboardRoutes.CreateFileServer(app)).AllowAnonymous();
         app.MapFallback("{**path}", RefuseAsync).AllowAnonymous();
 
         Task RefuseAsync(HttpContext context)
         {
+            if (context.Request.Path == "/" && DashboardRoutes.IsFromBrowser(context.Request))
+            {
+                return DashboardRoutes.RedirectBrowserAsync(context);
+            }
+
             string type = context.Request.IsRead() ? ProblemType.ReadUnavailable : ProblemType.NothingDone;
             ApiProblem problem = ApiProblem.Unavailable(type, reason(), node) with { ClosesConnection = true };
             return Problems.WriteAsync(context, problem);

@@ -1,5 +1,6 @@
 using System.Net.Mime;
 using Diststore.HttpApi.Responses;
+using Diststore.HttpApi.Routing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -39,14 +40,18 @@ internal static class DashboardRoutes
     /// <summary>Redirects a browser from <c>/</c> to the dashboard. Other clients get 404.</summary>
     public static Task RedirectBrowserAsync(HttpContext context)
     {
-        string accept = context.Request.Headers.Accept.ToString();
-        if (accept.Contains(MediaTypeNames.Text.Html, StringComparison.OrdinalIgnoreCase))
+        if (IsFromBrowser(context.Request))
         {
             return RedirectAsync(context);
         }
 
         return NotFoundAsync(context, "the dashboard for browsers is at /ui/; /openapi/v1.json lists all routes");
     }
+
+    /// <summary>Returns whether a request reads, and asks for a web page.</summary>
+    public static bool IsFromBrowser(HttpRequest request) =>
+        request.IsRead()
+        && request.Headers.Accept.ToString().Contains(MediaTypeNames.Text.Html, StringComparison.OrdinalIgnoreCase);
 
     private static Task PrepareRequestAsync(HttpContext context, RequestDelegate next)
     {

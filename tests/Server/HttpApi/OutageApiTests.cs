@@ -1,3 +1,4 @@
+using Diststore.Tests.Common;
 using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.HttpApi;
@@ -41,6 +42,19 @@ public sealed class OutageApiTests
                 answer.Header("Content-Type") == "application/problem+json"
             );
         }
+    }
+
+    [Fact]
+    public async Task A_browser_gets_the_dashboard()
+    {
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.UseAdminTokens("secret"),
+            outage: Reason
+        );
+        Assert.Equal(302, (await server.SendAsync("GET", "/", "Accept: text/html\r\n")).Status);
+        Assert.Equal(503, (await server.SendAsync("GET", "/")).Status);
+        Assert.Equal(200, (await server.SendAsync("GET", "/ui/")).Status);
+        Assert.Equal(200, (await server.SendAsync("GET", "/ui/app.js")).Status);
     }
 
     [Fact]
