@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Compares the Redis protocol of three nodes with peers on this machine, in turns. Prints a table in Markdown.
+# Compares GET, SET and job queues with peers that have a replica or a slow disk, in turns.
+# wide.sh has the other commands. Prints tables in Markdown.
 #   - Valkey makes the same promise: it has a replica, both sync each write, and WAITAOF follows each pipeline of writes.
 #   - Valkey with its default settings has no replica, and syncs nothing before it replies.
 #   - Kvrocks syncs each write to one disk.
@@ -11,9 +12,6 @@
 #   latency  a lone writer, and random arrivals, on both disks; for BENCH_COMPARE
 #   gateway  GET, SET and jobs of BullMQ through a gateway, on both disks, against Valkey behind HAProxy and a cache node
 #   costs    thread switches and processor time for each write, on each node
-#   queues   LPUSH, RPOP and a rate limit's script, against our own SET
-#   sizes    commands on collections of KEYS elements, against the same on 1,000 elements
-#   reads    LRANGE and ZSCORE on collections of KEYS elements, alone and beside 50 writers
 #   steady   SET at full speed for some minutes
 #   jobs     jobs of BullMQ, against Valkey
 #   backlog  BRPOP from a list of KEYS jobs, against the same from 10,000
@@ -69,7 +67,7 @@ replace_nodes() { # OPTION...
   rm -r "$work/data"
   start_nodes "$@"
 }
-selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs queues sizes reads steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
+selected() { [[ " ${BENCH_CASES:-peers slow latency gateway costs steady jobs backlog wakeups blocked} " == *" $1 "* ]]; }
 if selected gateway; then
   need haproxy
   publish src/Gateway
@@ -334,91 +332,6 @@ measure_costs() {
   costs_of '`SET`, pipelines of 16' primary set 50 16
 }
 
-# --- Writes of 50 connections to one key, as "TEXT|NODE|TARGET|COMMAND". The target is a ratio to the first row.
-queues=(
-  '`SET` of random keys at the primary|primary||set'
-  '`LPUSH`|primary|1.0|lpush'
-  '`RPOP`|primary|1.0|rpop'
-  '`SET` of random keys at all three nodes|all||set'
-  "a rate limit's script at all three nodes|all|0.6|limit")
-
-compare_queues() {
-  local queued=$((25000 * seconds * (rounds + 1))) # with the pushes, more than the pops can take
-  rate primary fill-list 4 1 $queued >/dev/null
-  for ((round = 0; round <= rounds; round++)); do
-    if ((round == 1)); then rm "$work"/*.rates; fi # the first round warms up
-    for case in "${queues[@]}"; do
-      IFS='|' read -r text node target command <<<"$case"
-      if [[ $command == set ]]; then size=$keys; else size=$queued; fi
-      rate "$node" "$command" 50 1 "$size" >>"$work/$node-$command.rates"
-    done
-  done
-  echo
-  echo "| 50 connections | a second | ratio to \`SET\` | target |"
-  echo "| --- | --- | --- | --- |"
-  for case in "${queues[@]}"; do
-    IFS='|' read -r text node target command <<<"$case"
-    ratio=$(ratio_of "$node-$command" primary-set)
-    echo "| $text | $(median "$work/$node-$command.rates") | $ratio | ${target:+$target, $(met "$ratio" '>=' "$target")} |"
-  done
-}
-
-# --- The cost of size. The collections keep their sizes: pushes and pops undo each other, and HSET and ZADD change random
-# elements. Another client sends PUTs meanwhile.
-max_cost=3 max_put_ms=50
-
-# beside_puts SIZE COMMAND OPTION...: adds the rate to SIZE.rates, and the 99th percentile of the PUTs in ms to SIZE.puts.
-beside_puts() {
-  dotnet "$(program bench/Load Diststore.Load)" posts --api v1 --urls "$(node_with primary)" --connections 1 --warm-up 1 \
-    --seconds "$seconds" >"$work/posts" &
-  local posts=$! p99 failed
-  seconds=$((seconds + 1)) rate primary "$2" 50 1 "$1" "${@:3}" >>"$work/$1.rates"
-  wait $posts
-  read -r _ _ p99 _ failed <"$work/posts"
-  ((failed == 0)) || { say "$failed PUTs failed beside $2"; exit 1; }
-  echo $(((p99 + 500) / 1000)) >>"$work/$1.puts"
-}
-
-fill_collections() {
-  for type in list hash sorted; do
-    say "filling the $type after $SECONDS s"
-    for size in 1000 "$keys"; do rate primary fill-$type 4 1 "$size" >/dev/null; done
-  done
-}
-
-compare_sizes() {
-  echo
-  echo "| 50 connections, a second | 1,000 elements | $keys elements | cost | target | PUTs meanwhile, 99 % in ms | target |"
-  echo "| --- | --- | --- | --- | --- | --- | --- |"
-  for load in 'lpush --undo rpop' 'rpop --undo lpush' hset zadd zrank zscore; do
-    read -r -a load <<<"$load"
-    rm -f "$work"/*.rates "$work"/*.puts
-    for ((round = 1; round <= rounds; round++)); do
-      for size in 1000 "$keys"; do beside_puts "$size" "${load[@]}"; done
-    done
-    cost=$(ratio_of 1000 "$keys") p99=$(median "$work/$keys.puts")
-    echo "| \`${load[0]^^}\` | $(median "$work/1000.rates") | $(median "$work/$keys.rates") |" \
-      "$cost | $max_cost, $(met "$cost" '<=' $max_cost) | $p99 | $max_put_ms, $(met "$p99" '<' $max_put_ms) |"
-  done
-}
-
-# --- Reads of large collections, while 50 other connections send SET, or not.
-compare_reads() {
-  echo
-  echo "| 50 connections, $keys elements, a second | alone | beside 50 writers | the writers meanwhile |"
-  echo "| --- | --- | --- | --- |"
-  for command in lrange zscore; do
-    for ((round = 0; round <= rounds; round++)); do
-      if ((round <= 1)); then rm -f "$work"/*.rates; fi # the first round warms up
-      rate primary $command 50 1 >>"$work/alone.rates"
-      rate primary set 50 1 >>"$work/writers.rates" &
-      rate primary $command 50 1 >>"$work/beside.rates"
-      wait $!
-    done
-    echo "| \`${command^^}\` | $(median "$work/alone.rates") | $(median "$work/beside.rates") | $(median "$work/writers.rates") |"
-  done
-}
-
 # --- A steady load shows whether compactions and purges keep up.
 run_steadily() {
   for ((minute = 1; minute <= minutes; minute++)); do
@@ -543,10 +456,6 @@ if selected peers && selected slow; then
   awk -v command="bench/redis.sh $rounds $seconds $keys" -f "$root/bench/chart.awk" "$work/chart" >"$root/docs/images/speed.svg"
 fi
 if selected costs; then measure_costs; fi
-if selected queues; then compare_queues; fi
-if selected sizes || selected reads; then fill_collections; fi
-if selected sizes; then compare_sizes; fi
-if selected reads; then compare_reads; fi
 if selected jobs; then compare_jobs; fi
 if selected backlog; then compare_backlogs; fi
 if selected steady && ((minutes > 1)); then run_steadily; fi

@@ -2,8 +2,12 @@
 using System.Net.Sockets;
 using Diststore.Client;
 using Diststore.Load;
+using Diststore.Load.Wide;
 
 const string Usage = """
+    Diststore.Load wide --cases REGEX --redis NAME=ADDRESS:PORT --redis-peer ... --http ... --etcd ... [--rounds N] [--milliseconds N]
+            [--warm-up SECONDS] [--seed N] [--bytes N] [--elements N]
+        times the cases of wide.sh, and prints their table; each option for servers can be repeated
     Diststore.Load real-input --gateway URL --nodes URL,URL,... --root DIR [--root DIR] [--limit FILES] [--max-bytes N] [--parallel N]
         stores every regular file through the gateway, with its path as the key; lists and reads all from every node, and compares
     Diststore.Load posts --api v1|etcd --urls URL,URL,... --seconds N [--warm-up N] [--connections N] [--bytes N]
@@ -18,11 +22,9 @@ const string Usage = """
         stores the numbered entries of this range; its end is exclusive
     Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
         reads random entries out of the first --of that fill stored, and compares
-    Diststore.Load redis --server ADDRESS:PORT,... --command NAME [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1] [--undo NAME]
+    Diststore.Load redis --server ADDRESS:PORT,... --command NAME [--seconds N] [--connections N] [--pipeline N] [--keys N] [--waitaof 1]
             [--arrivals N] [--percentiles 1] [--skewed 1]
-        get and set use random keys, with --skewed by Zipf's law; fill writes all of them, with an expiry; limit runs a rate limit's script on one key;
-        lpush, rpop, hset, zadd, zrank and zscore use collections of --keys elements, which fill-list, fill-hash and fill-sorted write;
-        --waitaof ends each pipeline with WAITAOF; --undo alternates with another command, which is not measured;
+        get and set use random keys, with --skewed by Zipf's law; fill writes all of them, with an expiry; --waitaof ends each pipeline with WAITAOF;
         --arrivals sends N pipelines a second at random times, each on an idle connection; prints commands per second,
         and with --percentiles the median and the 99th percentile of the pipelines' times in milliseconds
     Diststore.Load skewed --urls URL,URL,... --masters NAME,NAME [--count N] [--of N] [--reads-per-write N]
@@ -57,6 +59,7 @@ try
 {
     return args[0] switch
     {
+        "wide" => WideBenchmark.Run(arguments),
         "real-input" => await RealInput.RunAsync(arguments),
         "posts" => await Posts.RunAsync(arguments),
         "outages" => await Outages.RunAsync(arguments),

@@ -17,17 +17,6 @@ internal sealed class RedisLoad
     // In a request, this stands for a number below --keys: the next one in a fill, and otherwise a random one.
     private const string Number = "#########";
 
-    // In an expected reply, this stands for any digits.
-    private const char Digits = '#';
-
-    private const int ElementsPerFill = 1000;
-
-    // With --undo, the size of a collection changes by so many elements.
-    private const int CommandsPerTurn = 500;
-
-    private const string RateLimitScript =
-        "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n";
-
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan ArrivalTick = TimeSpan.FromMilliseconds(1); // Select cannot wait for less
 
@@ -38,7 +27,6 @@ internal sealed class RedisLoad
     private readonly int _depth;
     private readonly byte[] _request;
     private readonly int[] _numberOffsets;
-    private readonly int _numbersPerElement;
     private readonly byte[] _expected;
     private readonly byte[] _buffer;
     private readonly int _arrivalsPerSecond; // 0 if each connection sends as soon as it has its reply
@@ -49,7 +37,7 @@ internal sealed class RedisLoad
     {
         _sockets = sockets;
         _keys = arguments.Number("keys", 1_000_000);
-        _isFill = command.StartsWith("fill", StringComparison.Ordinal);
+        _isFill = command == "fill";
         _isSkewed = arguments.Number("skewed", 0) == 1;
         _depth = arguments.Number("pipeline", 1);
         _arrivalsPerSecond = arguments.Number("arrivals", 0);
@@ -65,9 +53,8 @@ internal sealed class RedisLoad
 
         _request = Encoding.ASCII.GetBytes(request);
         _numberOffsets = [.. Regex.Matches(request, Number).Select(static match => match.Index)];
-        _numbersPerElement = Math.Max(1, _numberOffsets.Length / _depth / ElementsPerFill);
         _expected = Encoding.ASCII.GetBytes(expected);
-        _buffer = new byte[_expected.Length + (expected.Count(Digits) * Number.Length)];
+        _buffer = new byte[_expected.Length];
     }
 
     /// <summary>Runs the load, and prints the commands per second.</summary>
@@ -90,9 +77,7 @@ internal sealed class RedisLoad
             }
 
             var load = new RedisLoad(arguments, arguments.One("command"), sockets);
-            double rate = arguments.All("undo") is [string undo]
-                ? load.MeasureInTurnsWith(new RedisLoad(arguments, undo, sockets), duration)
-                : load.Measure(duration);
+            double rate = load.Measure(duration);
             string percentiles = arguments.Number("percentiles", 0) == 1 ? load.FormatPercentiles() : "";
             Console.WriteLine(rate.ToString("F0", CultureInfo.InvariantCulture) + percentiles);
             return 0;
@@ -106,57 +91,18 @@ internal sealed class RedisLoad
     private static string Encode(string[] words) =>
         $"*{words.Length}\r\n" + string.Concat(words.Select(static word => $"${word.Length}\r\n{word}\r\n"));
 
-    private static IEnumerable<string> Repeat(params string[] element) =>
-        Enumerable.Repeat(element, ElementsPerFill).SelectMany(static words => words);
-
-    // Returns the words of a command and its reply. The key of a collection has its size.
-    private (string[] Words, string Reply) TemplateOf(string command, int valueBytes)
+    // Returns the words of a command and its reply.
+    private static (string[] Words, string Reply) TemplateOf(string command, int valueBytes)
     {
         const string Key = $"key:{Number}";
-        const string Integer = ":#\r\n";
         string value = new('x', valueBytes);
-        string numbered = Number.PadRight(valueBytes, 'x');
-        string bulk = $"${value.Length}\r\n{value}\r\n";
-        string element = $"${numbered.Length}\r\n{Digits}{numbered[Number.Length..]}\r\n";
-        string list = $"list:{_keys}";
-        string hash = $"hash:{_keys}";
-        string sorted = $"sorted:{_keys}";
         return command switch
         {
-            "get" => (["GET", Key], bulk),
+            "get" => (["GET", Key], $"${value.Length}\r\n{value}\r\n"),
             "set" => (["SET", Key, value], "+OK\r\n"),
             "fill" => (["SET", Key, value, "EX", "86400"], "+OK\r\n"),
-            "limit" => (["EVALSHA", LoadScript(), "1", "limit", "60000"], Integer),
-            "lpush" => (["LPUSH", list, numbered], Integer),
-            "rpop" => (["RPOP", list], element),
-            "lrange" => (
-                ["LRANGE", list, $"{_keys / 2}", $"{(_keys / 2) + 9}"],
-                "*10\r\n" + string.Concat(Enumerable.Repeat(element, 10))
-            ),
-            "hset" => (["HSET", hash, Key, numbered], ":0\r\n"),
-            "zadd" => (["ZADD", sorted, Number, Key], ":0\r\n"),
-            "zrank" => (["ZRANK", sorted, Key], Integer),
-            "zscore" => (["ZSCORE", sorted, Key], "$#\r\n#\r\n"),
-            "fill-list" => (["LPUSH", list, .. Repeat(numbered)], Integer),
-            "fill-hash" => (["HSET", hash, .. Repeat(Key, numbered)], Integer),
-            "fill-sorted" => (["ZADD", sorted, .. Repeat(Number, Key)], Integer),
             _ => throw new ArgumentException($"there is no command {command}"),
         };
-    }
-
-    // Returns the digest of the rate limit's script.
-    private string LoadScript()
-    {
-        using var stream = new NetworkStream(_sockets[0], ownsSocket: false);
-        using var reader = new StreamReader(stream);
-        stream.Write(Encoding.ASCII.GetBytes(Encode(["SCRIPT", "LOAD", RateLimitScript])));
-        string? header = reader.ReadLine();
-        if (header != "$40")
-        {
-            throw new InvalidDataException($"unexpected reply: {header}");
-        }
-
-        return reader.ReadLine()!;
     }
 
     private string FormatPercentiles()
@@ -170,28 +116,12 @@ internal sealed class RedisLoad
     private double Measure(TimeSpan duration)
     {
         var clock = Stopwatch.StartNew();
-        long commands = SendWhile(_ => _isFill ? _nextKey < _keys : clock.Elapsed < duration);
+        long commands = SendWhile(() => _isFill ? _nextKey < _keys : clock.Elapsed < duration);
         return commands / clock.Elapsed.TotalSeconds;
     }
 
-    private double MeasureInTurnsWith(RedisLoad undo, TimeSpan duration)
-    {
-        var clock = Stopwatch.StartNew();
-        var measured = new Stopwatch();
-        long commands = 0;
-        while (clock.Elapsed < duration)
-        {
-            measured.Start();
-            commands += SendWhile(static sent => sent < CommandsPerTurn);
-            measured.Stop();
-            undo.SendWhile(static sent => sent < CommandsPerTurn);
-        }
-
-        return commands / measured.Elapsed.TotalSeconds;
-    }
-
-    // The condition gets the number of commands sent. Returns that number when all have their replies.
-    private long SendWhile(Func<long, bool> condition)
+    // Returns the number of commands sent, when all have their replies.
+    private long SendWhile(Func<bool> condition)
     {
         long sent = 0;
         var clock = Stopwatch.StartNew();
@@ -202,7 +132,7 @@ internal sealed class RedisLoad
         var waiting = new Dictionary<Socket, (TimeSpan SentAt, int Bytes)>();
         void SendDuePipelines()
         {
-            while (condition(sent) && clock.Elapsed >= nextArrival && idle.TryPop(out Socket? socket))
+            while (condition() && clock.Elapsed >= nextArrival && idle.TryPop(out Socket? socket))
             {
                 waiting[socket] = (clock.Elapsed, Bytes: 0);
                 Send(socket);
@@ -212,10 +142,10 @@ internal sealed class RedisLoad
         }
 
         var readable = new List<Socket>();
-        while (waiting.Count > 0 || condition(sent))
+        while (waiting.Count > 0 || condition())
         {
             SendDuePipelines();
-            bool waitsForReply = waiting.Count > 0 && (idle.Count == 0 || !condition(sent));
+            bool waitsForReply = waiting.Count > 0 && (idle.Count == 0 || !condition());
             TimeSpan timeout = waitsForReply ? ReplyTimeout : ArrivalTick;
             readable.Clear();
             readable.AddRange(_sockets);
@@ -255,11 +185,11 @@ internal sealed class RedisLoad
     {
         for (int i = 0; i < _numberOffsets.Length; i++)
         {
-            int number = _isFill ? (_nextKey + (i / _numbersPerElement)) % _keys : RandomNumber();
+            int number = _isFill ? (_nextKey + i) % _keys : RandomNumber();
             number.TryFormat(_request.AsSpan(_numberOffsets[i]), out _, "D9", CultureInfo.InvariantCulture);
         }
 
-        _nextKey += _numberOffsets.Length / _numbersPerElement;
+        _nextKey += _numberOffsets.Length;
         socket.Send(_request);
     }
 
@@ -272,27 +202,8 @@ internal sealed class RedisLoad
             throw new IOException("the server has closed the connection");
         }
 
-        ReadOnlySpan<byte> rest = _buffer.AsSpan(0, count);
-        while (true)
-        {
-            int same = rest.CommonPrefixLength(_expected.AsSpan(offset));
-            offset += same;
-            rest = rest[same..];
-            if (rest.IsEmpty)
-            {
-                return offset;
-            }
-
-            if (offset == _expected.Length || _expected[offset] != Digits)
-            {
-                throw new InvalidDataException($"unexpected reply: {Encoding.ASCII.GetString(_buffer, 0, count)}");
-            }
-
-            rest = rest.TrimStart("0123456789"u8);
-            if (!rest.IsEmpty)
-            {
-                offset++;
-            }
-        }
+        return _expected.AsSpan(offset).StartsWith(_buffer.AsSpan(0, count))
+            ? offset + count
+            : throw new InvalidDataException($"unexpected reply: {Encoding.ASCII.GetString(_buffer, 0, count)}");
     }
 }
